@@ -24,7 +24,8 @@ func LoopTotals(kafka *netio.Metrics, devices *mqtt.Server) (loops []diagnosis.L
 			load := m.Loops[i].Load()
 			loops = append(loops, diagnosis.Loop{
 				Protocol: protocol, Index: i, BusySeconds: load.Busy.Seconds(), Connections: load.Connections,
-				BusiestShare: load.BusiestFraction, BusiestUser: escape.ID(load.BusiestUser), BusiestClient: escape.ID(load.BusiestClient),
+				BusiestFraction: load.BusiestFraction,
+				BusiestUser: escape.ID(load.BusiestUser), BusiestClient: escape.ID(load.BusiestClient),
 			})
 		}
 	}

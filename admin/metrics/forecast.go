@@ -35,7 +35,7 @@ func Forecast(disks func() []forecast.Disk) prometheus.Collector {
 			case forecast.Full, forecast.Grows:
 				fullIn = d.FullInSeconds
 			case forecast.Levels:
-				send(level, d.LevelShare)
+				send(level, d.LevelFraction)
 			}
 			send(full, fullIn)
 			send(history, d.HistorySeconds)

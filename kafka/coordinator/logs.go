@@ -153,7 +153,7 @@ func (s *Service) describeLog(log *progress.Log, shard *engine.Shard) {
 		whole := progress.Segment{Base: s.Base, End: s.End, Bytes: s.DiskBytes, Pending: s.Pending,
 			Begun: since(s.Begun), Written: since(s.Written), Time: since(s.Time)}
 		if s.Compressed {
-			whole.Share = float64(s.DiskBytes) / float64(max(s.ArrivedBytes, 1))
+			whole.Fraction = float64(s.DiskBytes) / float64(max(s.ArrivedBytes, 1))
 		}
 		if s.Base < t.Start { // Its first objects are deleted.
 			whole.Base = t.Start
@@ -183,7 +183,7 @@ func appendParts(list []progress.Segment, whole progress.Segment, parts int64) [
 		end := min(base+step, whole.End)
 		list = append(list, progress.Segment{Base: base, End: end, Bytes: int64(float64(whole.Bytes) * (float64(end-base) / float64(records))),
 			Begun: arrival(base), Written: arrival(end), Time: whole.Time - (whole.Written - arrival(end)),
-			Share: whole.Share, Pending: whole.Pending})
+			Fraction: whole.Fraction, Pending: whole.Pending})
 	}
 	return list
 }

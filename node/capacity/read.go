@@ -38,20 +38,20 @@ func (s *Service) readDisks(allSegments bool) []forecast.DiskState {
 			}
 
 			d := &disks[at]
-			if n := len(d.Shares); n == 0 || d.Shares[n-1].Topic != topic.Name {
+			if n := len(d.Sets); n == 0 || d.Sets[n-1].Topic != topic.Name {
 				config := shard.Config()
 				policy := policyOf(config, held, storeUp)
 				policy.CheckInterval = s.o.Config.RetentionCheckInterval.Seconds()
-				d.Shares = append(d.Shares, forecast.Share{Topic: topic.Name, Policy: policy, Form: int(config.Compression)})
+				d.Sets = append(d.Sets, forecast.ReplicaSet{Topic: topic.Name, Policy: policy, Form: int(config.Compression)})
 			}
-			share := &d.Shares[len(d.Shares)-1]
+			set := &d.Sets[len(d.Sets)-1]
 
 			p := &topic.Partitions[i]
 			compression := shard.Reader().Compression()
 			// The compressor's own figure stands still during a round, which takes longest when it is starved.
 			d.CompressionLag = max(d.CompressionLag, float64(compression.LagMillis)/1e3)
 			r := s.replicaOf(shard, p, compression)
-			if allSegments || share.Policy.Compact {
+			if allSegments || set.Policy.Compact {
 				r.Segments = segmentsOf(shard.Reader(), now)
 			}
 			if allSegments {
@@ -60,7 +60,7 @@ func (s *Service) readDisks(allSegments bool) []forecast.DiskState {
 			if allSegments && p.Leader == s.o.Config.NodeID {
 				r.StoreBytes = image.Tier(id).ObjectBytes
 			}
-			share.Replicas = append(share.Replicas, r)
+			set.Replicas = append(set.Replicas, r)
 			d.RoomBytes += shard.Reader().PreallocatedBytes()
 		}
 	}

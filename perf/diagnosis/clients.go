@@ -63,13 +63,13 @@ func (r ranking) first() (first identity) {
 	return first
 }
 
-// blame returns a sentence, after a space, that names the first client with its share. It is empty without clients.
+// blame returns a sentence, after a space, that names the first client with its fraction. It is empty without clients.
 func (r ranking) blame(of string) string {
 	if len(r) == 0 {
 		return ""
 	}
 	first := r.first()
-	return fmt.Sprintf(" The largest share of %s, %s, is that of %s.", of, percent(ratio(r[first], r.sum())), first)
+	return fmt.Sprintf(" The largest part of %s, %s, is that of %s.", of, percent(ratio(r[first], r.sum())), first)
 }
 
 // flowSum is the sum of some flows, in rates.

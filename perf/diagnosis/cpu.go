@@ -10,13 +10,13 @@ const (
 	cpuSaturated = 0.9
 	// loopSaturated is lower than cpuSaturated, because a loop's time in the poller is not counted as work.
 	loopSaturated = 0.8
-	// othersMin is the share of a saturated host from which other processes are blamed. Interrupts and writeback count among them,
+	// othersMin is the fraction of a saturated host from which other processes are blamed. Interrupts and writeback count among them,
 	// although the broker causes those.
 	othersMin = 1.0 / 3
 	// A cgroup is throttled if it is stopped in throttledMin of its periods. It counts periods only while it runs, so a burst of an
 	// idle broker is excluded by throttledPerSecondMin.
 	throttledMin, throttledPerSecondMin = 0.25, 1
-	// connectionDominant is the share of a loop's work from which moving the other connections away would not help.
+	// connectionDominant is the fraction of a loop's work from which moving the other connections away would not help.
 	connectionDominant = 0.75
 )
 
@@ -31,10 +31,10 @@ func (n *Node) cpus() float64 {
 	return cpus
 }
 
-func (n *Node) cpuUtilization() float64 { return n.share(ratio(n.CPU.ProcessSeconds, n.cpus())) }
+func (n *Node) cpuUtilization() float64 { return n.fraction(ratio(n.CPU.ProcessSeconds, n.cpus())) }
 
 func (n *Node) hostUtilization() float64 {
-	return n.share(ratio(n.CPU.BusySeconds, len(n.CPU.Allowed)))
+	return n.fraction(ratio(n.CPU.BusySeconds, len(n.CPU.Allowed)))
 }
 
 func (a *analysis) lacksCPU(node int32) bool {
@@ -89,15 +89,15 @@ func (a *analysis) saturatedCPU(nodes []*Node, used, cpus float64) Finding {
 	return f
 }
 
-// brokersBeside returns the nodes that may run on a node's CPUs, itself included, and their share of those CPUs.
-func (a *analysis) brokersBeside(n *Node) (sharing []*Node, share float64) {
+// brokersBeside returns the nodes that may run on a node's CPUs, itself included, and their fraction of those CPUs.
+func (a *analysis) brokersBeside(n *Node) (sharing []*Node, fraction float64) {
 	for _, other := range a.measured {
 		if overlap := other.overlap(n); overlap > 0 {
 			sharing = append(sharing, other)
-			share += other.share(ratio(overlap*other.CPU.ProcessSeconds, len(n.CPU.Allowed)))
+			fraction += other.fraction(ratio(overlap*other.CPU.ProcessSeconds, len(n.CPU.Allowed)))
 		}
 	}
-	return sharing, share
+	return sharing, fraction
 }
 
 // saturatedHost tells the cluster's own nodes on a node's CPUs from other processes.
@@ -120,7 +120,7 @@ func (a *analysis) saturatedHost(n *Node) Finding {
 			name, percent(busy), percent(others), percent(brokers)),
 		Advice: "Stop those processes or move them to another host; `top` on the host names them. Or give the broker CPUs of its own.",
 	}
-	if stolen := n.share(n.CPU.StolenSeconds / cpus); stolen >= others/2 {
+	if stolen := n.fraction(n.CPU.StolenSeconds / cpus); stolen >= others/2 {
 		f.Text = sentence("the CPUs of the host of %s are %s busy, and the hypervisor steals %s.", name, percent(busy), percent(stolen))
 		f.Advice = "Move to an instance type with dedicated CPUs. A burstable one may have run out of credits."
 	}
@@ -160,7 +160,7 @@ func (a *analysis) loops() (found []Finding) {
 			}
 		}
 		// A loop that waits for a CPU looks busy.
-		if n.share(busiest.BusySeconds) >= loopSaturated && !a.lacksCPU(n.ID) {
+		if n.fraction(busiest.BusySeconds) >= loopSaturated && !a.lacksCPU(n.ID) {
 			found = append(found, a.saturatedLoop(n, busiest, counts[busiest.Protocol]))
 		}
 	}
@@ -169,7 +169,7 @@ func (a *analysis) loops() (found []Finding) {
 
 func (a *analysis) saturatedLoop(n *Node, l Loop, loops int) Finding {
 	name := a.name(n.ID)
-	busy := n.share(l.BusySeconds)
+	busy := n.fraction(l.BusySeconds)
 	f := Finding{
 		Cause: SaturatedLoop, Nodes: []int32{n.ID}, severity: busy,
 		Subject: Resource{"an event loop of " + name, busy}.String(),
@@ -178,14 +178,14 @@ func (a *analysis) saturatedLoop(n *Node, l Loop, loops int) Finding {
 	}
 
 	switch cpus := int(n.cpus()); {
-	case l.BusiestShare >= connectionDominant:
+	case l.BusiestFraction >= connectionDominant:
 		who := identity{l.BusiestUser, l.BusiestClient}.String()
 		if l.Protocol == "mqtt" {
 			who = "an MQTT client"
 		}
 		f.Cause = SaturatedConnection
 		f.Subject = fmt.Sprintf("one connection of %s to %s", who, name)
-		f.Text += fmt.Sprintf(" One connection of %s causes %s of that work.", who, percent(l.BusiestShare))
+		f.Text += fmt.Sprintf(" One connection of %s causes %s of that work.", who, percent(l.BusiestFraction))
 		f.Advice = "A connection is served by one loop, so divide its work among several producers or consumers."
 		if loops == 1 && cpus > 1 {
 			f.Advice += fmt.Sprintf(" Also restart %s with millrace.net.loops=%d, since it has only one.", name, cpus)

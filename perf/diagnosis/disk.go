@@ -10,14 +10,14 @@ import (
 const (
 	// diskSaturated is lower than cpuSaturated, because writeback pauses between its batches.
 	diskSaturated = 0.8
-	// pausedMin is the share of the time in paused writes that shows saturation where the device's counters are unknown.
+	// pausedMin is the fraction of the time in paused writes that shows saturation where the device's counters are unknown.
 	pausedMin = 0.5
 	// fsyncSlowSeconds is several times what an SSD or a cloud volume needs.
 	fsyncSlowSeconds = 0.01
 	// fsyncBytesMax is the size beyond which the time of an fsync is put down to the disk's throughput, and not to its latency.
 	fsyncBytesMax = 1 << 20
-	// coldShareMin is the share of a saturated disk's bytes from which its readers are blamed.
-	coldShareMin = 1.0 / 3
+	// coldFractionMin is the fraction of a saturated disk's bytes from which its readers are blamed.
+	coldFractionMin = 1.0 / 3
 )
 
 // syncsEagerly reports whether a disk is busy only because group commit starts an fsync as soon as the last one has ended. More
@@ -25,7 +25,7 @@ const (
 func (n *Node) syncsEagerly(d Disk) bool {
 	quick := d.Syncs > 0 && ratio(d.SyncSeconds, d.Syncs) < fsyncSlowSeconds
 	small := ratio(d.AppendedBytes+d.ColdReadBytes, d.Syncs) < fsyncBytesMax/4
-	return quick && small && d.SyncSeconds >= d.BusySeconds/2 && n.share(d.WaitSeconds) < pausedMin
+	return quick && small && d.SyncSeconds >= d.BusySeconds/2 && n.fraction(d.WaitSeconds) < pausedMin
 }
 
 func (a *analysis) disks() (found []Finding) {
@@ -38,10 +38,10 @@ func (a *analysis) disks() (found []Finding) {
 				// The broker counts a range again if a reader asks for it while it is being read ahead.
 				d.ColdReadBytes = min(d.ColdReadBytes, d.DeviceReadBytes)
 			}
-			busy := n.share(d.BusySeconds) >= diskSaturated && !n.syncsEagerly(d)
-			saturated := busy || (d.ThrottledWrites > 0 && n.share(d.PausedSeconds) >= pausedMin)
-			reading := ratio(d.ColdReadBytes, d.ColdReadBytes+d.AppendedBytes) >= coldShareMin
-			byConsumers := readers.sum() >= coldShareMin*n.rate(d.ColdReadBytes)
+			busy := n.fraction(d.BusySeconds) >= diskSaturated && !n.syncsEagerly(d)
+			saturated := busy || (d.ThrottledWrites > 0 && n.fraction(d.PausedSeconds) >= pausedMin)
+			reading := ratio(d.ColdReadBytes, d.ColdReadBytes+d.AppendedBytes) >= coldFractionMin
+			byConsumers := readers.sum() >= coldFractionMin*n.rate(d.ColdReadBytes)
 			waiting := n.waitingForSyncs(d, slowLinks)
 
 			switch {
@@ -68,7 +68,7 @@ func (n *Node) syncsSlowly(d Disk) bool {
 	}
 	awaited := ratio(n.Produce.FsyncSeconds, n.Produce.unthrottledSeconds()) >= 0.25
 	// A few slow ones do not limit a load.
-	return awaited && n.share(n.Produce.FsyncSeconds) >= 0.25
+	return awaited && n.fraction(n.Produce.FsyncSeconds) >= 0.25
 }
 
 // boundByLatency reports whether a disk's time goes to slow fsyncs, while all processes together move few bytes.
@@ -76,7 +76,7 @@ func (n *Node) boundByLatency(d Disk) bool {
 	bytes := max(d.AppendedBytes+d.ColdReadBytes, d.DeviceWrittenBytes+d.DeviceReadBytes)
 	slow := ratio(d.SyncSeconds, d.Syncs) >= fsyncSlowSeconds
 	small := d.AppendedBytes > 0 && ratio(bytes, d.Syncs) < fsyncBytesMax/4
-	return slow && small && d.SyncSeconds >= d.BusySeconds/2 && n.share(d.SyncSeconds) >= 0.25
+	return slow && small && d.SyncSeconds >= d.BusySeconds/2 && n.fraction(d.SyncSeconds) >= 0.25
 }
 
 // waitingForSyncs returns the slow links to a follower whose time its fsyncs explain. A record waits for the fsync in progress and
@@ -87,7 +87,7 @@ func (n *Node) waitingForSyncs(d Disk, slow []link) []link {
 
 func (a *analysis) coldReads(n *Node, d Disk, readers ranking) Finding {
 	reader := readers.first()
-	busy := n.share(d.BusySeconds)
+	busy := n.fraction(d.BusySeconds)
 	f := Finding{
 		Cause: ColdReads, Nodes: []int32{n.ID}, severity: busy,
 		Subject: fmt.Sprintf("the cold reads of %s on %s", reader, a.name(n.ID)),
@@ -126,22 +126,22 @@ func (a *analysis) mayBeShared(reader identity) bool {
 }
 
 func (a *analysis) slowLeaderFsync(n *Node, d Disk) Finding {
-	share := ratio(n.Produce.FsyncSeconds, n.Produce.unthrottledSeconds())
-	effect := fmt.Sprintf("Produce requests there spend %s of their time waiting for one", percent(share))
-	return a.slowFsync(n, d, share, effect, n.Topics)
+	fraction := ratio(n.Produce.FsyncSeconds, n.Produce.unthrottledSeconds())
+	effect := fmt.Sprintf("Produce requests there spend %s of their time waiting for one", percent(fraction))
+	return a.slowFsync(n, d, fraction, effect, n.Topics)
 }
 
 // slowFollowerFsync reports fsyncs for which the node's own Produce requests do not wait, as it has none or few.
 func (a *analysis) slowFollowerFsync(n *Node, d Disk, waiting []link) Finding {
-	share := n.share(d.SyncSeconds)
-	effect := fmt.Sprintf("fsyncs fill %s of the time for only %s of appends", percent(share), byteRate(n.rate(d.AppendedBytes)))
+	fraction := n.fraction(d.SyncSeconds)
+	effect := fmt.Sprintf("fsyncs fill %s of the time for only %s of appends", percent(fraction), byteRate(n.rate(d.AppendedBytes)))
 	var topics []Topic
 	for _, leader := range a.measured {
 		if slices.ContainsFunc(waiting, func(l link) bool { return l.leader == leader.ID }) {
 			topics = append(topics, leader.Topics...)
 		}
 	}
-	return a.slowFsync(n, d, share, effect, topics)
+	return a.slowFsync(n, d, fraction, effect, topics)
 }
 
 // slowFsync words a finding. effect is a clause, and topics are those that may wait.
@@ -169,7 +169,7 @@ func (a *analysis) slowFsync(n *Node, d Disk, severity float64, effect string, t
 }
 
 func (a *analysis) saturatedDisk(n *Node, d Disk, readers ranking) Finding {
-	busy := n.share(max(d.BusySeconds, d.PausedSeconds))
+	busy := n.fraction(max(d.BusySeconds, d.PausedSeconds))
 	f := Finding{
 		Cause: SaturatedDisk, Nodes: []int32{n.ID}, severity: busy,
 		Subject: Resource{"the disk of " + a.name(n.ID), busy}.String(),

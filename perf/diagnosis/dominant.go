@@ -197,11 +197,11 @@ func (a *analysis) dominantClient(k key, d *dominance) Finding {
 	if d.inRequests {
 		what, rate = "requests", fmt.Sprintf("%.0f a second", d.rate)
 	}
-	share := ratio(d.rate, d.total)
+	fraction := ratio(d.rate, d.total)
 	f := Finding{
-		Cause: DominantClient, Nodes: d.nodes, severity: share, key: k,
-		Subject: fmt.Sprintf("the %s of %s (%s)", what, k.client, percent(share)),
-		Text:    sentence("%s sends %s of the %s that saturate %s: %s", k.client, percent(share), what, a.name(d.nodes...), rate),
+		Cause: DominantClient, Nodes: d.nodes, severity: fraction, key: k,
+		Subject: fmt.Sprintf("the %s of %s (%s)", what, k.client, percent(fraction)),
+		Text:    sentence("%s sends %s of the %s that saturate %s: %s", k.client, percent(fraction), what, a.name(d.nodes...), rate),
 		Advice:  "Unless it needs that rate, give it a quota, which leaves room for the other clients. Each node enforces it separately.",
 	}
 	if len(d.topics) > 0 {

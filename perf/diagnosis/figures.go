@@ -23,8 +23,8 @@ func ratio[A, B number](a A, b B) float64 {
 // rate returns a count of the node's window per second.
 func (n *Node) rate(count int64) float64 { return ratio(count, n.Seconds) }
 
-// share returns a time as a fraction of the node's window.
-func (n *Node) share(seconds float64) float64 { return min(ratio(seconds, n.Seconds), 1) }
+// fraction returns a time as a part of the node's window.
+func (n *Node) fraction(seconds float64) float64 { return min(ratio(seconds, n.Seconds), 1) }
 
 func percent(fraction float64) string { return fmt.Sprintf("%.0f %%", 100*fraction) }
 

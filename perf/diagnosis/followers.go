@@ -35,7 +35,7 @@ func (a *analysis) slowLinks() (slow []link, fastest float64) {
 	for _, n := range a.measured {
 		// The time in the queue is left out, since requests queue behind those that wait for followers.
 		p := n.Produce
-		awaited := p.FollowersSeconds > p.WriteSeconds+p.FsyncSeconds && n.share(p.FollowersSeconds) >= 0.25
+		awaited := p.FollowersSeconds > p.WriteSeconds+p.FsyncSeconds && n.fraction(p.FollowersSeconds) >= 0.25
 		for _, f := range n.Followers {
 			mean := ratio(f.ConfirmSeconds, f.Confirmations)
 			switch {

@@ -6,23 +6,23 @@ import (
 	"strings"
 )
 
-// quotaThrottledMin is the share of the time from which a quota counts as holding a client back.
+// quotaThrottledMin is the fraction of the time from which a quota counts as holding a client back.
 const quotaThrottledMin = 0.05
 
 // quotas finds the throttled clients. Those with half of the cluster's traffic or more are major.
 func (a *analysis) quotas() (major, minor []Finding) {
 	type effect struct {
-		rule  Throttle
-		share float64 // On the node where it is largest.
-		nodes []int32
+		rule     Throttle
+		fraction float64 // On the node where it is largest.
+		nodes    []int32
 	}
 	effects := map[key]effect{}
 	for _, n := range a.measured {
 		for _, c := range n.Clients {
 			for _, t := range c.Throttles {
-				if share := n.share(t.Seconds); share >= quotaThrottledMin {
+				if fraction := n.fraction(t.Seconds); fraction >= quotaThrottledMin {
 					k := key{client: c.identity(), quota: t.Quota}
-					effects[k] = effect{t, max(effects[k].share, share), including(effects[k].nodes, n.ID)}
+					effects[k] = effect{t, max(effects[k].fraction, fraction), including(effects[k].nodes, n.ID)}
 				}
 			}
 		}
@@ -33,7 +33,7 @@ func (a *analysis) quotas() (major, minor []Finding) {
 	outdated := ranking{}
 	for k, e := range effects {
 		if e.rule.Changed {
-			outdated[k.client] = e.share
+			outdated[k.client] = e.fraction
 			continue
 		}
 
@@ -42,10 +42,10 @@ func (a *analysis) quotas() (major, minor []Finding) {
 			quota = e.rule.setting(1)
 		}
 		f := Finding{
-			Cause: Quota, Nodes: e.nodes, severity: e.share, key: k,
+			Cause: Quota, Nodes: e.nodes, severity: e.fraction, key: k,
 			Subject: "a quota on " + k.client.String(),
 			Text: sentence("the quota %s throttled %s for %s of the time on %s.",
-				quota, k.client, percent(e.share), a.name(e.nodes...)),
+				quota, k.client, percent(e.fraction), a.name(e.nodes...)),
 			Advice:   "Unless that is intended, raise the quota. A throttled client does not show how much it wants, so look again afterwards.",
 			Commands: e.rule.raise(k.client),
 		}

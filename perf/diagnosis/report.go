@@ -86,9 +86,9 @@ func (r Resource) String() string { return fmt.Sprintf("%s (%s)", r.Name, percen
 
 // Part is one step of a Produce request.
 type Part struct {
-	Name    string  `json:"name"`
-	Seconds float64 `json:"seconds"` // The mean per request.
-	Share   float64 `json:"share"`
+	Name     string  `json:"name"`
+	Seconds  float64 `json:"seconds"` // The mean per request.
+	Fraction float64 `json:"share"`
 }
 
 // findingsMax bounds the findings of one rule. It applies after they are ranked.
@@ -203,11 +203,11 @@ func (a *analysis) busiestOf(n *Node) Resource {
 	name := a.name(n.ID)
 	all := []Resource{{"the CPU of " + name, n.cpuUtilization()}, {"the CPU of the host of " + name, n.hostUtilization()}}
 	for _, l := range n.Loops {
-		all = append(all, Resource{"an event loop of " + name, n.share(l.BusySeconds)})
+		all = append(all, Resource{"an event loop of " + name, n.fraction(l.BusySeconds)})
 	}
 	for _, d := range n.Disks {
 		if !n.syncsEagerly(d) {
-			all = append(all, Resource{"the disk of " + name, n.share(d.BusySeconds)})
+			all = append(all, Resource{"the disk of " + name, n.fraction(d.BusySeconds)})
 		}
 	}
 	return slices.MaxFunc(all, func(x, y Resource) int { return cmp.Compare(x.Utilization, y.Utilization) })

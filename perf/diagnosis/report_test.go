@@ -14,7 +14,7 @@ func healthy() Sample {
 		s.Nodes = append(s.Nodes, Node{
 			ID: id, State: Measured, UptimeSeconds: 1e5, Leaders: 4, PreferredLeaders: 4, Seconds: 1, Host: fmt.Sprint(id),
 			CPU:     CPU{Allowed: []int{0, 1, 2, 3}, Procs: 4, ProcessSeconds: 1, BusySeconds: 1.2},
-			Loops:   []Loop{{Protocol: "kafka", BusySeconds: 0.2, BusiestShare: 0.3, BusiestUser: "anna", BusiestClient: "shop"}},
+			Loops:   []Loop{{Protocol: "kafka", BusySeconds: 0.2, BusiestFraction: 0.3, BusiestUser: "anna", BusiestClient: "shop"}},
 			Disks:   []Disk{{Directory: "/data", BusySeconds: 0.33, AppendedBytes: 30e6, DeviceWrittenBytes: 30e6}},
 			Produce: ProduceTime{Requests: 500, WriteSeconds: 0.1, FollowersSeconds: 0.5},
 			Followers: []Follower{
@@ -95,7 +95,7 @@ func TestCPU(t *testing.T) {
 	check(t, "cpu_throttled", "--cpus=2", func(n []Node) { n[0].CPU = CPU{Limit: 1, Periods: 10, ThrottledPeriods: 6} })
 	check(t, "", "", func(n []Node) { n[0].CPU = CPU{Limit: 1, Periods: 10, ThrottledPeriods: 1} })
 	check(t, "event_loop", "millrace.net.loops=4", func(n []Node) { n[0].Loops[0].BusySeconds = 1 })
-	check(t, "connection", `"shop" of user anna`, func(n []Node) { n[0].Loops[0].BusySeconds, n[0].Loops[0].BusiestShare = 1, 1 })
+	check(t, "connection", `"shop" of user anna`, func(n []Node) { n[0].Loops[0].BusySeconds, n[0].Loops[0].BusiestFraction = 1, 1 })
 }
 
 func TestDisk(t *testing.T) {

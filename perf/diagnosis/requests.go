@@ -9,7 +9,7 @@ const (
 	floodCommitsMin       = 50 // Each waits for an fsync of the Raft log.
 	floodTransactionsMin  = 20 // Each waits for several.
 	floodPerConnectionMin = 10
-	// floodDominant is the share of all processing time from which a flood, and not the hardware, is blamed for saturated CPUs.
+	// floodDominant is the fraction of all processing time from which a flood, and not the hardware, is blamed for saturated CPUs.
 	floodDominant = 0.5
 	// transactionRecordsMin is the size from which transactions are not called small.
 	transactionRecordsMin = 100
@@ -108,17 +108,17 @@ func (a *analysis) floods() (dominant, minor []Finding) {
 				continue
 			}
 
-			share := ratio(s.seconds, total)
+			fraction := ratio(s.seconds, total)
 			f := Finding{
-				Cause: RequestFlood, Nodes: s.nodes, severity: share, key: key{client: who, api: api},
+				Cause: RequestFlood, Nodes: s.nodes, severity: fraction, key: key{client: who, api: api},
 				Subject: fmt.Sprintf("the %s requests of %s", api, who),
-				Text:    sentence("%s sends %s, which take %s of the cluster's processing time.", who, what, percent(share)),
+				Text:    sentence("%s sends %s, which take %s of the cluster's processing time.", who, what, percent(fraction)),
 				Advice:  advice,
 			}
 			if api == "EndTxn" {
 				a.explained.producers[who] = true
 			}
-			if share >= floodDominant {
+			if fraction >= floodDominant {
 				dominant = append(dominant, f)
 			} else {
 				minor = append(minor, f)

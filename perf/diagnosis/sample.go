@@ -95,10 +95,10 @@ type Loop struct {
 	BusySeconds float64 `json:"busy_seconds"`
 
 	// These describe the loop's last tenth of a second with traffic.
-	Connections   int     `json:"connections"`   // That were active.
-	BusiestShare  float64 `json:"busiest_share"` // The busiest connection's share of the work, from 0 to 1.
-	BusiestUser   string  `json:"busiest_user"`  // Known for Kafka only, as is the client id.
-	BusiestClient string  `json:"busiest_client"`
+	Connections     int     `json:"connections"`   // That were active.
+	BusiestFraction float64 `json:"busiest_share"` // The busiest connection's fraction of the work, from 0 to 1.
+	BusiestUser     string  `json:"busiest_user"`  // Known for Kafka only, as is the client id.
+	BusiestClient   string  `json:"busiest_client"`
 }
 
 // Disk is one data directory.
@@ -208,7 +208,7 @@ type Flow struct {
 	DecodedBytes       int64 `json:"decoded_bytes"`
 	DecodedStoredBytes int64 `json:"decoded_stored_bytes"`
 	FetchedBytes       int64 `json:"fetched_bytes"`
-	// ColdBytes is the client's share of what was loaded from disk for the topic, by the bytes that it fetched while it was behind.
+	// ColdBytes is the client's fraction of what was loaded from disk for the topic, by the bytes that it fetched while it was behind.
 	ColdBytes int64 `json:"cold_bytes"`
 }
 

@@ -16,10 +16,10 @@ func (plan *diskPlan) blame(d *Disk) {
 	var p projection
 	var total float64
 	for _, o := range plan.outlooks {
-		if o.share.Policy.Evicts {
+		if o.set.Policy.Evicts {
 			continue
 		}
-		o.project(&o.share.Policy, &p)
+		o.project(&o.set.Policy, &p)
 		bytes := p.bytes[0]
 		if d.Trend != Full {
 			at := pointAt(d.FullInSeconds) + 1
@@ -37,7 +37,7 @@ func (plan *diskPlan) blame(d *Disk) {
 		if i == 0 || s.bytes >= total/10 {
 			fillers = append(fillers, s.outlook)
 			d.MayCompress = d.MayCompress || s.untried
-			d.Fillers = append(d.Fillers, Filler{Topic: s.share.Topic, Bytes: int64(s.bytes)})
+			d.Fillers = append(d.Fillers, Filler{Topic: s.set.Topic, Bytes: int64(s.bytes)})
 		}
 	}
 
@@ -47,7 +47,7 @@ func (plan *diskPlan) blame(d *Disk) {
 		d.FitBytes = fittingBytes(fillers, room)
 	}
 	for i, o := range fillers {
-		own := o.share.Policy
+		own := o.set.Policy
 		if fit := own.keeping(d.FitSeconds); d.FitSeconds > 0 && fit != own {
 			d.Fillers[i].Shorten = true
 			if fit.SegmentAge < own.SegmentAge {
@@ -76,15 +76,15 @@ func (p Policy) keeping(age float64) Policy {
 	return p
 }
 
-// week is the point at which advice counts the shares that it does not change.
+// week is the point at which advice counts the sets that it does not change.
 var week = pointAt(7 * day)
 
-// roomFor returns the capacity that the other shares leave to the fillers.
+// roomFor returns the capacity that the other sets leave to the fillers.
 func (plan *diskPlan) roomFor(fillers []outlook) float64 {
 	var p projection
 	room := plan.capacity - plan.firm[week]
 	for _, o := range fillers {
-		o.project(&o.share.Policy, &p)
+		o.project(&o.set.Policy, &p)
 		room += p.squeezed(week)
 	}
 	return room
@@ -97,7 +97,7 @@ func fittingRetention(fillers []outlook, room, margin float64) float64 {
 	fits := func(age float64) bool {
 		var level, peak float64
 		for _, o := range fillers {
-			policy := o.share.Policy
+			policy := o.set.Policy
 			if age > 0 {
 				policy = policy.keeping(age)
 			}
@@ -132,13 +132,13 @@ func fittingBytes(fillers []outlook, room float64) int64 {
 	var p projection
 	var logs []log
 	for _, o := range fillers {
-		if o.share.Policy.Compact {
-			o.project(&o.share.Policy, &p)
+		if o.set.Policy.Compact {
+			o.project(&o.set.Policy, &p)
 			room -= p.supported(week)
 			continue
 		}
-		for i := range o.share.Replicas {
-			logs = append(logs, newLog(&o.share.Replicas[i], &o.share.Policy, o.ratio, 0 /* rate */))
+		for i := range o.set.Replicas {
+			logs = append(logs, newLog(&o.set.Replicas[i], &o.set.Policy, o.ratio, 0 /* rate */))
 		}
 	}
 	if logs == nil {

@@ -97,11 +97,11 @@ func (c *compaction) survival() (part float64, known bool) {
 // swell returns how many times its floor a log reaches before it is compacted.
 func (p *Policy) swell() float64 { return 1 / max(1-p.DirtyRatio, 0.01) }
 
-// compactions sums what was seen of a share's replicas. The first four fields are sums of weights.
+// compactions sums what was seen of a set's replicas. The first four fields are sums of weights.
 type compactions struct {
 	total, fallen, known, survival float64
 
-	slowPeak  float64 // The peaks that the share's history may be too short to have.
+	slowPeak  float64 // The peaks that the set's history may be too short to have.
 	unseenFor float64 // The longest time without a fall.
 	nextRoll  float64 // The time until the first segment is sealed, which a compaction may follow.
 }
@@ -109,8 +109,8 @@ type compactions struct {
 func (o *outlook) compactions(policy *Policy) compactions {
 	sum := compactions{nextRoll: math.Inf(1)}
 	ratePerWeight := (o.inflow.rate + o.inflow.surge) / o.track.weight()
-	for i := range o.share.Replicas {
-		r := &o.share.Replicas[i]
+	for i := range o.set.Replicas {
+		r := &o.set.Replicas[i]
 		track := o.track.replicas[r.ID]
 		if track == nil || track.compaction == nil || track.weight == 0 {
 			continue
@@ -147,7 +147,7 @@ func (o *outlook) compact(policy *Policy, a *arrivals, p *projection) {
 	case seen.known > seen.total/2:
 		// One log peaks at its swell. Many are seldom at their peaks together.
 		mean := (1 + policy.swell()) / 2
-		swell := mean + (policy.swell()-mean)/math.Sqrt(float64(len(o.share.Replicas)))
+		swell := mean + (policy.swell()-mean)/math.Sqrt(float64(len(o.set.Replicas)))
 		growth = min(seen.survival/seen.known*swell, 1)
 		p.endless = unbounded && growth > 0
 		if growth == 0 {

@@ -11,15 +11,15 @@ const (
 	fillersMax       = 3
 )
 
-// diskPlan sums the projections of a disk's shares.
+// diskPlan sums the projections of a disk's sets.
 type diskPlan struct {
 	all      curve
 	firm     curve   // What neither eviction nor an early compression can take from a filling disk.
-	capacity float64 // What the shares may take together.
+	capacity float64 // What the sets may take together.
 	outlooks []outlook
 }
 
-// planDisk also adds the disk's shares to topics.
+// planDisk also adds the disk's sets to topics.
 func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk {
 	d := Disk{
 		Directory: state.Directory, TotalBytes: state.TotalBytes, FreeBytes: max(state.RoomBytes, 0), Trend: Unknown,
@@ -35,20 +35,20 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 		settled                  int
 	)
 	starved := track.behindFor(state, min(max(track.pending.span()/4, lagMin), lagMax))
-	for i := range state.Shares {
-		s := &state.Shares[i]
+	for i := range state.Sets {
+		s := &state.Sets[i]
 		t := Topic{Sizes: s.sizes(), Replicas: len(s.Replicas), Trend: Unknown}
 		for j := range s.Replicas {
 			t.StoreBytes += s.Replicas[j].StoreBytes
 		}
 		d.Add(t.Sizes)
-		shareTrack := track.shares[s.Topic]
-		if shareTrack != nil {
-			t.HistorySeconds = math.Floor(shareTrack.history.span())
+		setTrack := track.sets[s.Topic]
+		if setTrack != nil {
+			t.HistorySeconds = math.Floor(setTrack.history.span())
 		}
 
 		if t.Measured() {
-			o := newOutlook(s, shareTrack, state.RoomBytes, starved)
+			o := newOutlook(s, setTrack, state.RoomBytes, starved)
 			o.project(&s.Policy, &p)
 			o.describe(&p, &t)
 			plan.add(o, &p)
@@ -81,7 +81,7 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 		d.FullInSeconds = math.Ceil(fullAt)
 	case d.HistorySeconds >= dailyHistoryMin && unknown <= unknownIntakeMax*intake && state.TotalBytes > 0:
 		d.Trend = Levels
-		d.LevelShare = 1 - max(plan.capacity-plan.all.maxFrom(settled), 0)/float64(state.TotalBytes)
+		d.LevelFraction = 1 - max(plan.capacity-plan.all.maxFrom(settled), 0)/float64(state.TotalBytes)
 	}
 	if d.Filling() {
 		plan.blame(&d)
@@ -110,7 +110,7 @@ func (plan *diskPlan) add(o outlook, p *projection) {
 	plan.outlooks = append(plan.outlooks, o)
 	for i := range plan.all {
 		plan.all[i] += p.supported(i)
-		if !o.share.Policy.Evicts {
+		if !o.set.Policy.Evicts {
 			plan.firm[i] += p.squeezed(i)
 		}
 	}
@@ -122,13 +122,13 @@ func (plan *diskPlan) withLastingSurges() diskPlan {
 	var p projection
 	for _, o := range plan.outlooks {
 		o.inflow.surgeFor = math.Inf(1)
-		o.project(&o.share.Policy, &p)
+		o.project(&o.set.Policy, &p)
 		lasting.add(o, &p)
 	}
 	return lasting
 }
 
-// fullAt returns when the shares first exceed the capacity.
+// fullAt returns when the sets first exceed the capacity.
 func (plan *diskPlan) fullAt() (seconds float64, fills bool) {
 	for i := 1; i < points; i++ {
 		if from, to := plan.firm[i-1], plan.firm[i]; to > plan.capacity && to > from {

@@ -1,9 +1,9 @@
 // Package forecast says how large topics are, at what size they will level off, and when a disk will be full. It is pure. The
 // commands, the admin API, the metrics and a diagnosis all show its figures.
 //
-// A Tracker on each node remembers how fast records arrived in each share: the replicas of one topic on one disk. From that it expects
-// an inflow (inflow.go), and plays retention, compression and compaction forward against it (projection.go). Combine sums the nodes'
-// reports. These rules keep it from guessing:
+// A Tracker on each node remembers how fast records arrived in each replica set: the replicas of one topic on one disk. From that it
+// expects an inflow (inflow.go), and plays retention, compression and compaction forward against it (projection.go). Combine sums the
+// nodes' reports. These rules keep it from guessing:
 //
 //   - With a day of history, each coming day repeats the last one. With less, it looks only reachFactor times as far ahead as it has
 //     looked back, and what levels off later is unknown.

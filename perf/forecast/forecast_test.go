@@ -100,7 +100,7 @@ func TestLevelIsWithinAFifthAfterOneCycle(t *testing.T) {
 
 			peak := w.peak(16*day, topic.size)
 			wantWithinAFifth(t, "the topic's level", float64(r.Topics["a"].LevelBytes), peak)
-			wantWithinAFifth(t, "the disk's level", r.Disks[0].LevelShare, peak/w.total)
+			wantWithinAFifth(t, "the disk's level", r.Disks[0].LevelFraction, peak/w.total)
 		})
 	}
 }
@@ -458,7 +458,7 @@ func TestCompressionIsBehindIfOnlyTheActiveSegmentGrows(t *testing.T) {
 	for now := 0.0; now <= 2*lagMax; now += minute {
 		plain := int64(mb + now*mb)
 		r := Replica{ID: 1, InSync: true, Written: plain, ArrivedBytes: plain, DiskBytes: plain, PendingBytes: plain, WaitingBytes: mb}
-		disks = []DiskState{{RoomBytes: 100 * gb, CompressionLag: now, Shares: []Share{{Policy: kept(-1), Replicas: []Replica{r}}}}}
+		disks = []DiskState{{RoomBytes: 100 * gb, CompressionLag: now, Sets: []ReplicaSet{{Policy: kept(-1), Replicas: []Replica{r}}}}}
 		tracker.Observe(now, disks)
 	}
 	if d := tracker.Report(1, disks).Disks[0]; !d.CompressionBehind {
@@ -516,16 +516,16 @@ func TestRoomForALostNode(t *testing.T) {
 		reports := map[int32]*Report{}
 		for i := range free {
 			id := int32(i + 1)
-			var share Share
+			var set ReplicaSet
 			for _, replicas := range partitions {
 				for at := range replicas {
 					if replicas[at] == id {
 						others := append(append([]int32{}, replicas[:at]...), replicas[at+1:]...)
-						share.Replicas = append(share.Replicas, Replica{DiskBytes: 10 * gb, Others: others})
+						set.Replicas = append(set.Replicas, Replica{DiskBytes: 10 * gb, Others: others})
 					}
 				}
 			}
-			reports[id] = new(Tracker).Report(id, []DiskState{{RoomBytes: free[i] * gb, Shares: []Share{share}}})
+			reports[id] = new(Tracker).Report(id, []DiskState{{RoomBytes: free[i] * gb, Sets: []ReplicaSet{set}}})
 		}
 		if got := DescribeLosses(Combine(reports).Losses); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// inflow is the arrived bytes that a share is expected to get.
+// inflow is the arrived bytes that a set is expected to get.
 type inflow struct {
 	rate  float64      // The usual one, in bytes a second.
 	daily *[25]float64 // The running total of a usual day at each hour from now. nil stands for an even rate.
@@ -31,7 +31,7 @@ func (f *inflow) within(seconds float64) float64 {
 }
 
 // expectedInflow needs a history of historyMin.
-func expectedInflow(h history, s *Share) inflow {
+func expectedInflow(h history, s *ReplicaSet) inflow {
 	span := h.span()
 	f := inflow{rate: h.writtenIn(span) / span, reach: reachFactor * span}
 
@@ -99,7 +99,7 @@ func (f *inflow) findSurge(h history) {
 
 // loggedDay returns the last day by the ages of the segments, if most logs go back that far. A compacted log has lost some of what
 // arrived.
-func (s *Share) loggedDay() (hours hourly, known bool) {
+func (s *ReplicaSet) loggedDay() (hours hourly, known bool) {
 	var covered, all int64
 	for i := range s.Replicas {
 		r := &s.Replicas[i]

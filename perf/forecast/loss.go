@@ -19,7 +19,7 @@ func holdings(disks []DiskState) (all []Holding) {
 	at := map[string]int{}
 	var key []byte
 	for _, d := range disks {
-		for _, s := range d.Shares {
+		for _, s := range d.Sets {
 			for i := range s.Replicas {
 				r := &s.Replicas[i]
 				if len(r.Others) == 0 || s.Policy.Evicts {

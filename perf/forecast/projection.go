@@ -34,10 +34,10 @@ func (c *curve) maxFrom(point int) (highest float64) {
 	return highest
 }
 
-// outlook is what is known of a share.
+// outlook is what is known of a set.
 type outlook struct {
-	share   *Share
-	track   *shareTrack
+	set     *ReplicaSet
+	track   *setTrack
 	inflow  inflow
 	ratio   float64 // The disk bytes that an arrived byte takes in the end.
 	untried bool    // Nothing has been compressed yet, so the ratio is 1 for now.
@@ -48,8 +48,8 @@ type outlook struct {
 const ratioBytesMin = 64 << 10
 
 // newOutlook needs a history of historyMin. If compression is behind, nothing is expected of it.
-func newOutlook(s *Share, track *shareTrack, diskRoom int64, compressionBehind bool) outlook {
-	o := outlook{share: s, track: track, inflow: expectedInflow(track.history, s), ratio: 1}
+func newOutlook(s *ReplicaSet, track *setTrack, diskRoom int64, compressionBehind bool) outlook {
+	o := outlook{set: s, track: track, inflow: expectedInflow(track.history, s), ratio: 1}
 	sizes := s.sizes()
 	o.room = float64(sizes.DiskBytes + diskRoom)
 
@@ -76,7 +76,7 @@ func newOutlook(s *Share, track *shareTrack, diskRoom int64, compressionBehind b
 	return o
 }
 
-// projection is the future of a share.
+// projection is the future of a set.
 type projection struct {
 	bytes    curve // On the disk.
 	freeable curve // The part of that which waits for compression, or for a check of RetentionBytes.
@@ -86,7 +86,7 @@ type projection struct {
 	endless  bool  // Nothing bounds it.
 }
 
-// level returns the size at which the share levels off.
+// level returns the size at which the set levels off.
 func (p *projection) level() float64 { return p.bytes.maxFrom(p.settled) }
 
 // supported returns the size at a point, which stays as it is beyond the reach.
@@ -125,7 +125,7 @@ func (o *outlook) arrivals(p *Policy, a *arrivals) {
 	}
 }
 
-// project plays the share's future under a policy.
+// project plays the set's future under a policy.
 func (o *outlook) project(policy *Policy, p *projection) {
 	*p = projection{reach: pointAt(o.inflow.reach)}
 	rate := o.inflow.rate + o.inflow.surge
@@ -136,13 +136,13 @@ func (o *outlook) project(policy *Policy, p *projection) {
 
 	total := o.track.weight()
 	heaviest := -1.0
-	for i := range o.share.Replicas {
-		r := &o.share.Replicas[i]
+	for i := range o.set.Replicas {
+		r := &o.set.Replicas[i]
 		var weight float64
 		if track := o.track.replicas[r.ID]; track != nil && total > 0 {
 			weight = track.weight / total
 		} else if total == 0 {
-			weight = 1 / float64(len(o.share.Replicas))
+			weight = 1 / float64(len(o.set.Replicas))
 		}
 
 		settled := newLog(r, policy, o.ratio, weight*rate).play(&a, weight, p)

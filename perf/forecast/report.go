@@ -107,7 +107,7 @@ type Disk struct {
 
 	Trend          Trend   `json:"trend"`
 	FullInSeconds  float64 `json:"full_in_seconds,omitempty"` // With Grows.
-	LevelShare     float64 `json:"level_share,omitempty"`     // With Levels: the most of the disk that will be used.
+	LevelFraction  float64 `json:"level_share,omitempty"`     // With Levels: the most of the disk that will be used.
 	HistorySeconds float64 `json:"history_seconds"`
 
 	// These are set while the disk is Filling.

@@ -10,11 +10,11 @@ type DiskState struct {
 	Cordoned  bool // It gets no new replicas.
 
 	CompressionLag float64 // For which the oldest waiting segment has been due.
-	Shares         []Share
+	Sets           []ReplicaSet
 }
 
-// Share is the replicas of one topic on one disk.
-type Share struct {
+// ReplicaSet is the replicas of one topic on one disk.
+type ReplicaSet struct {
 	Topic    string
 	Policy   Policy
 	Form     int // Stands for compression.type. Only a change has a meaning.
@@ -86,7 +86,7 @@ func (r *Replica) active(p *Policy) (active Segment, sealed []Segment) {
 }
 
 // final returns the sizes of the segments that are younger than an age, without what is yet to be compressed.
-func (s *Share) final(age float64) (sum Sizes) {
+func (s *ReplicaSet) final(age float64) (sum Sizes) {
 	for i := range s.Replicas {
 		r := &s.Replicas[i]
 		var plain int64
@@ -109,7 +109,7 @@ func (s *Share) final(age float64) (sum Sizes) {
 }
 
 // sizes sums the replicas.
-func (s *Share) sizes() (sum Sizes) {
+func (s *ReplicaSet) sizes() (sum Sizes) {
 	for i := range s.Replicas {
 		r := &s.Replicas[i]
 		sum.Add(Sizes{DiskBytes: r.DiskBytes, ArrivedBytes: r.ArrivedBytes, PendingBytes: r.PendingBytes, WaitingBytes: r.WaitingBytes})

@@ -16,10 +16,10 @@ type Tracker struct {
 
 type diskTrack struct {
 	pending history // The level is what will be compressed, due or not: a starved compressor seals nothing, so no more becomes due.
-	shares  map[string]*shareTrack
+	sets    map[string]*setTrack
 }
 
-type shareTrack struct {
+type setTrack struct {
 	history  history // The level is in disk bytes.
 	replicas map[any]*replicaTrack
 	form     int
@@ -30,7 +30,7 @@ type replicaTrack struct {
 	written int64
 	inSync  bool
 	seen    float64
-	// weight is a fading sum of its writes. It divides the share's inflow among the replicas, which each have limits of their own.
+	// weight is a fading sum of its writes. It divides the set's inflow among the replicas, which each have limits of their own.
 	weight float64
 
 	compaction *compaction // nil unless the topic is compacted
@@ -46,26 +46,26 @@ func (t *Tracker) Observe(now float64, disks []DiskState) {
 	for _, d := range disks {
 		track := before[d.Directory]
 		if track == nil {
-			track = &diskTrack{shares: map[string]*shareTrack{}}
+			track = &diskTrack{sets: map[string]*setTrack{}}
 		}
 		t.disks[d.Directory] = track
 
 		var pending int64
-		for i := range d.Shares {
-			s := &d.Shares[i]
-			if share := track.shares[s.Topic]; share == nil || share.form != s.Form {
-				track.shares[s.Topic] = &shareTrack{replicas: map[any]*replicaTrack{}, form: s.Form}
+		for i := range d.Sets {
+			s := &d.Sets[i]
+			if set := track.sets[s.Topic]; set == nil || set.form != s.Form {
+				track.sets[s.Topic] = &setTrack{replicas: map[any]*replicaTrack{}, form: s.Form}
 			}
 			sizes := s.sizes()
-			track.shares[s.Topic].observe(now, fade, s, sizes.DiskBytes)
+			track.sets[s.Topic].observe(now, fade, s, sizes.DiskBytes)
 			pending += sizes.PendingBytes
 		}
 		track.pending.add(now, 0, pending)
-		maps.DeleteFunc(track.shares, func(_ string, s *shareTrack) bool { return s.seen != now })
+		maps.DeleteFunc(track.sets, func(_ string, s *setTrack) bool { return s.seen != now })
 	}
 }
 
-func (t *shareTrack) observe(now, fade float64, s *Share, diskBytes int64) {
+func (t *setTrack) observe(now, fade float64, s *ReplicaSet, diskBytes int64) {
 	t.seen = now
 	var written float64
 	for i := range s.Replicas {
@@ -103,7 +103,7 @@ func (t *shareTrack) observe(now, fade float64, s *Share, diskBytes int64) {
 }
 
 // forgetDeparted takes the replicas that have left out of the history, so that a move relieves the forecast at once.
-func (t *shareTrack) forgetDeparted(now float64) {
+func (t *setTrack) forgetDeparted(now float64) {
 	before := t.weight()
 	maps.DeleteFunc(t.replicas, func(_ any, r *replicaTrack) bool { return r.seen != now })
 	if before > 0 {
@@ -111,14 +111,14 @@ func (t *shareTrack) forgetDeparted(now float64) {
 	}
 }
 
-func (t *shareTrack) weight() (sum float64) {
+func (t *setTrack) weight() (sum float64) {
 	for _, r := range t.replicas {
 		sum += r.weight
 	}
 	return sum
 }
 
-// Compression is said to be behind after lagMax. A young history has seen no backlog worked off, so its forecast stops counting on
+// Compression is said to be behind after lagMax. A young history has seen no lag worked off, so its forecast stops counting on
 // compression sooner, from lagMin on.
 const (
 	lagMin = 30

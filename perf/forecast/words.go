@@ -38,7 +38,7 @@ func (d *Disk) Outlook() string {
 	case Grows:
 		return d.Filled() + basis(d.HistorySeconds)
 	case Levels:
-		return fmt.Sprintf("levels off at %.0f%%%s", 100*d.LevelShare, basis(d.HistorySeconds))
+		return fmt.Sprintf("levels off at %.0f%%%s", 100*d.LevelFraction, basis(d.HistorySeconds))
 	}
 	return "no forecast yet" + tooShort(d.HistorySeconds)
 }

@@ -202,7 +202,7 @@ func (w *world) state(allSegments bool) []DiskState {
 	d := DiskState{Directory: "/data", TotalBytes: int64(w.total), RoomBytes: int64(w.total - w.used())}
 	d.Full = d.RoomBytes <= 0
 	for _, t := range w.topics {
-		share := Share{Topic: t.name, Policy: t.policy, Form: t.form}
+		set := ReplicaSet{Topic: t.name, Policy: t.policy, Form: t.form}
 		for _, l := range t.logs {
 			r := Replica{ID: l, Written: int64(l.written), InSync: !l.copying}
 			for _, s := range l.segments {
@@ -220,9 +220,9 @@ func (w *world) state(allSegments bool) []DiskState {
 					})
 				}
 			}
-			share.Replicas = append(share.Replicas, r)
+			set.Replicas = append(set.Replicas, r)
 		}
-		d.Shares = append(d.Shares, share)
+		d.Sets = append(d.Sets, set)
 	}
 	return []DiskState{d}
 }

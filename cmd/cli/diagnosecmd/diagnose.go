@@ -109,7 +109,7 @@ func writeDiagnosis(out io.Writer, r diagnosis.Report) error {
 		fmt.Fprintln(&b, "\nThe mean time of a Produce request:")
 	}
 	for _, p := range r.Produce {
-		escape.Fprintf(&b, "  %-9s %9.2f ms %4.0f %%\n", p.Name, 1e3*p.Seconds, 100*p.Share)
+		escape.Fprintf(&b, "  %-9s %9.2f ms %4.0f %%\n", p.Name, 1e3*p.Seconds, 100*p.Fraction)
 	}
 	_, err := b.WriteTo(out)
 	return err

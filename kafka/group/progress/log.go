@@ -33,7 +33,7 @@ type Segment struct {
 	Bytes          int64
 	Begun, Written float64 // When its first and last records arrived.
 	Time           float64 // From when retention counts its age.
-	Share          float64 // The part of its size that compression has left, or 0 if it is not compressed.
+	Fraction       float64 // The part of its size that compression has left, or 0 if it is not compressed.
 	Pending        bool    // It is yet to be compressed.
 }
 
@@ -74,8 +74,8 @@ func (l *Log) Shrink() {
 	for _, s := range slices.Backward(l.Segments) {
 		if s.Pending {
 			pending += float64(s.Bytes)
-		} else if s.Share > 0 && before < pending {
-			before += float64(s.Bytes) / s.Share
+		} else if s.Fraction > 0 && before < pending {
+			before += float64(s.Bytes) / s.Fraction
 			left += float64(s.Bytes)
 		}
 	}

@@ -265,12 +265,12 @@ func (w *world) troubled(within int, want Verdict, phrases ...string) (r Report)
 	return r
 }
 
-func wantNear(t *testing.T, what string, got *float64, want, share float64) {
+func wantNear(t *testing.T, what string, got *float64, want, tolerance float64) {
 	t.Helper()
 	if got == nil {
 		t.Fatalf("%s is unknown, want %.0f", what, want)
 	}
-	if math.Abs(*got-want) > share*want {
+	if math.Abs(*got-want) > tolerance*want {
 		t.Errorf("%s is %.0f, want %.0f", what, *got, want)
 	}
 }
