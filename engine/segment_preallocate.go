@@ -1,5 +1,7 @@
 package engine
 
+import "slices"
+
 // Preallocation doubles what producers have written to a segment, in steps of at most allocateMax. Segments below allocateMin get none.
 const (
 	allocateMin = 256 << 10
@@ -98,11 +100,34 @@ func (s *segment) preallocate(h *handle) {
 	s.shard.store.fileReaper.sealed(s)
 }
 
-// PreallocatedBytes returns the space that the file system counts as used, and that the log's next appends will take. It does not block.
-func (r *Reader) PreallocatedBytes() int64 {
-	s := r.list.Load().active()
-	if s == nil {
-		return 0
+// PreallocatedBytes returns the space that the file system counts as used, beyond the log's records: that for the next appends, and
+// the tails of sealed segments until their fsync. It lacks what an earlier run has preallocated. It does not block.
+func (r *Reader) PreallocatedBytes() (bytes int64) {
+	segments := r.list.Load().segments
+	for i, s := range slices.Backward(segments) {
+		if i < len(segments)-1 && (s.compressed || !s.dirty()) {
+			break
+		}
+		bytes += max(s.allocated.Load()-s.written.Load(), 0)
 	}
-	return max(s.allocated.Load()-s.written.Load(), 0)
+	return bytes
+}
+
+// PreallocatedFile returns the path and the size of the active segment, or "" if that is too small for preallocation. It does not block.
+func (r *Reader) PreallocatedFile() (path string, bytes int64) {
+	s := r.list.Load().active()
+	if s == nil || s.written.Load() < allocateMin {
+		return "", 0
+	}
+	return s.path, s.written.Load()
+}
+
+// PreallocatedFiles returns the PreallocatedFile of each shard that has one.
+func (s *Store) PreallocatedFiles() (paths []string) {
+	for _, sh := range s.all() {
+		if path, _ := sh.Reader().PreallocatedFile(); path != "" {
+			paths = append(paths, path)
+		}
+	}
+	return paths
 }
