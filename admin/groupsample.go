@@ -40,6 +40,8 @@ func findingOf(r *progress.Report) diagnosis.Cause {
 		return diagnosis.Rebalancing
 	case r.Verdict == progress.Skipped:
 		return diagnosis.SkippedRecords
+	case r.Cause == progress.Refused:
+		return diagnosis.StuckPartition
 	case r.Cause == progress.Expiring, r.Cause == progress.OffsetExpiring:
 		return diagnosis.GrowingLag
 	case (r.Verdict == progress.Stuck || r.Verdict == progress.NoMember) && keepsUp(r):

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
+	"millrace/kafka/group"
 	"millrace/node/auth"
 )
 
@@ -26,7 +27,7 @@ func (s *Server) DoAs(ctx context.Context, session *auth.Session, body kmsg.Requ
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
-	return s.doLocally(a, &call.Request{Ctx: ctx, Version: a.max, Body: body, Session: session})
+	return s.doLocally(a, &call.Request{Ctx: ctx, Version: a.max, Body: body, Session: session, ClientID: group.LocalClientID})
 }
 
 // doLocally runs a handler on the caller's goroutine. The response is nil if a real connection would have been closed.

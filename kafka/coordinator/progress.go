@@ -87,6 +87,7 @@ func (s *Service) runRound(ctx context.Context, h *progress.History) (bookmarks,
 	}
 	queues, _ := s.o.Queues(ctx, slices.DeleteFunc(slices.Clone(live), func(id string) bool { return !s.o.Groups.IsShareGroup(id) }))
 	rejoins := s.o.Rejoins()
+	outsiders, _ := askGroups(s, (*group.Coordinator).TakeOutsiders)
 
 	o := progress.Observation{OffsetRetention: s.node.Config.OffsetsRetention.Seconds()}
 	o.PartitionsOf = func(id model.TopicID) int {
@@ -97,6 +98,7 @@ func (s *Service) runRound(ctx context.Context, h *progress.History) (bookmarks,
 	}
 	observe := func(id string, m *progress.Membership) {
 		o.ID, o.Membership, o.Rejoin = id, m, rejoins[id]
+		o.Outsiders = outsiders[id]
 		configs := image.GroupConfigs(id).Configs
 		o.MaySkip = len(configs) > 0 && s.node.Settings().Group(configs).MaySkip
 		if stored := s.o.Groups.Observe(&o); !stored && m == nil {

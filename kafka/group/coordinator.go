@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/group/consumer"
+	"millrace/kafka/group/progress"
 	"millrace/kafka/group/share"
 	"millrace/kafka/group/streams"
 	"millrace/kafka/txn"
@@ -76,6 +77,8 @@ type Coordinator struct {
 	touches  []touch           // Sorted by touch.after.
 	// blanks are groups that have lost their last offset and have nothing in the store. As in Kafka, they exist until the next expiry.
 	blanks map[string]bool
+
+	outsiders map[string]progress.Outsiders // Until TakeOutsiders.
 
 	expiry timer
 	review topicReview

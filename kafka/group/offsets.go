@@ -56,6 +56,7 @@ func (c *Coordinator) Commit(now Now, req *Commit, done func(codes []int16)) {
 // putOffsets emits the offsets and returns the code of each. w is nil if the sender is refused.
 func (c *Coordinator) putOffsets(req *Commit) (codes []int16, w *written) {
 	w, err := c.committer(req)
+	c.noteOutsider(req, err)
 	codes = slices.Repeat([]int16{code(err)}, len(req.Offsets))
 	if err != nil {
 		return codes, nil

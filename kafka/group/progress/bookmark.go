@@ -3,7 +3,7 @@ package progress
 const (
 	uncommitted = -1 // In place of an offset.
 	nobody      = -1 // In place of a member.
-	// streakMin is how many commits in a row show that consumers without a membership are at work. An operator's reset makes one.
+	// streakMin is how many commits in a row show that consumers without a membership are at work. A reset by an unknown tool makes one.
 	streakMin = 3
 )
 

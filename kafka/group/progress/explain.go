@@ -43,6 +43,10 @@ func (m *Member) String() string {
 
 // explain says what a group does and what would help. worst is nil if it has no bookmarks.
 func (g *group) explain(r *Report, worst *bookmark, all []*bookmark) (summary, advice string) {
+	if r.Cause == Refused {
+		return g.refusals.explain()
+	}
+
 	where, alike := "", 0
 	for _, p := range all {
 		if p.verdict == worst.verdict {

@@ -89,6 +89,7 @@ type Observation struct {
 	Membership *Membership // Nil without members.
 	Commits    []Commit    // In the order of CompareIDs.
 	Rejoin     *Rejoin     // The consumer that has done so most often, or nil.
+	Outsiders  Outsiders
 
 	OffsetRetention float64 // For how long offsets outlast their commit and the last member. 0 is for ever.
 	EmptiedAt       float64 // When its last member left, if that is stored.
@@ -122,6 +123,7 @@ type group struct {
 	bookmarks  []bookmark // In the order of CompareIDs.
 	membership *Membership
 	rejoin     *Rejoin
+	refusals   *refusals
 
 	offsetRetention, emptiedAt float64 // See Observation.
 
@@ -138,7 +140,7 @@ type group struct {
 
 // The memory of the parts of a History, in bytes. TestAccountedBytesAreNearTheHeap checks these.
 const (
-	groupBytes     = 216
+	groupBytes     = 232
 	memberBytes    = 56
 	assignedBytes  = 24
 	bookmarkBytes  = 256 + 32 + 32 // With its probe and finding.
@@ -184,6 +186,7 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 	g.maySkip = o.MaySkip
 	g.offsetRetention = o.OffsetRetention
 	g.emptiedAt = o.EmptiedAt
+	g.observeRefusals(&o.Outsiders, h.now)
 
 	// The three lists have one order, and are merged.
 	h.merged = h.merged[:0]
@@ -220,6 +223,9 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 				p.observeQueue(&c, h.now)
 			}
 			p.observe(&c, owner, h.now)
+			if o.Outsiders.Reset {
+				p.streak = 0
+			}
 			p.ask()
 			h.merged = append(h.merged, p)
 		}

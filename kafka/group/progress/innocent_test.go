@@ -277,3 +277,27 @@ func TestQueueWhoseLeaderDoesNotAnswer(t *testing.T) {
 	w.calm(30)
 	w.stays(10, Current)
 }
+
+func TestResetsAreNoConsumer(t *testing.T) {
+	for _, hadMembers := range []bool{false, true} {
+		w := newWorld(t, 1, 0)
+		if hadMembers {
+			w.Epoch = 2
+		}
+		w.fill(100_000)
+		w.reset(0)
+		w.run(2 * patience)
+		for i := range int64(6) {
+			w.reset(1000 * (i + 1))
+			w.Outsiders.Reset = true
+			w.step()
+			w.Outsiders.Reset = false
+			w.calm(10)
+			if r := w.report(); r.Verdict == CatchingUp || r.Verdict == Current {
+				t.Fatalf("after %d resets the group %s", i+1, r.Summary)
+			}
+		}
+		w.run(patience)
+		w.stays(10, NoMember)
+	}
+}

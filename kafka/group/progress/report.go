@@ -150,9 +150,23 @@ func (h *History) Report(id string, detailed bool, sees func(topic string) bool)
 		r.Status = Status{Verdict: Unknown, Cause: NoCommit}
 	}
 
+	// The refused consumer may read partitions that have no bookmark, so this verdict is that of the group alone.
+	if g.refusesCommits(h.now) && !r.Trouble {
+		r.Verdict = Stuck
+		r.Cause = Refused
+		r.Trouble = true
+		r.Member = g.refusals.client.escaped()
+		r.CurrentInSeconds = nil
+	}
+
 	uncommitted := h.addUncommitted(&r, g, detailed, sees)
 	if detailed {
 		r.Summary, r.Advice = g.explain(&r, worst, shown)
+		if g.refusesCommits(h.now) && r.Cause != Refused {
+			summary, advice := g.refusals.explain()
+			r.Summary += " It also " + summary
+			r.Advice += " " + advice
+		}
 		slices.SortStableFunc(shown, g.compare)
 		r.Partitions = make([]Partition, len(shown))
 		for i, p := range shown {
@@ -195,7 +209,10 @@ func (g *group) member(i int32) *Member {
 	if i == nobody {
 		return nil
 	}
-	m := &g.membership.Members[i]
+	return g.membership.Members[i].escaped()
+}
+
+func (m *Member) escaped() *Member {
 	return &Member{ID: escape.ID(m.ID), ClientID: escape.ID(m.ClientID), Host: m.Host}
 }
 

@@ -366,8 +366,8 @@ func TestLossIsPredictedFromCompressedSizes(t *testing.T) {
 	// Records of 100 bytes take 10 in the end, and 100 arrive each second. The oldest ones arrived five times as large.
 	l := Log{RetentionSeconds: -1, RetentionBytes: 2e6, SegmentSeconds: 1e6, SegmentBytes: 2e5, CheckSeconds: 1,
 		Segments: []Segment{
-			{Base: 0, End: 15_000, Bytes: 1.5e5, Share: 0.02},
-			{Base: 15_000, End: 20_000, Bytes: 5e4, Share: 0.1},
+			{Base: 0, End: 15_000, Bytes: 1.5e5, Fraction: 0.02},
+			{Base: 15_000, End: 20_000, Bytes: 5e4, Fraction: 0.1},
 			{Base: 20_000, End: 22_000, Bytes: 2e5, Pending: true},
 			{Base: 22_000, End: 23_000, Bytes: 1e5, Pending: true},
 		}}
@@ -472,4 +472,29 @@ func TestOverdueGroupShowsNoReading(t *testing.T) {
 		}
 	}
 	t.Error("the commit never became overdue")
+}
+
+func TestRefusedCommitsOfASecondProgram(t *testing.T) {
+	for _, every := range []int{1, 60, 600} {
+		w := newWorld(t, 2, 10)
+		w.join(1, prompt)
+		w.calm(30)
+		refuse := func() {
+			w.Outsiders = Outsiders{Refused: 1, Client: Member{ClientID: "flink", Host: "/10.0.0.7"}}
+			w.step()
+			w.Outsiders = Outsiders{}
+		}
+		for range refusalsMin - 1 {
+			refuse()
+			w.stays(every-1, Current)
+		}
+		for range 5 {
+			refuse()
+			w.stays(every-1, Stuck)
+		}
+		w.troubled(1, Stuck, `refuses the commits of client "flink" at 10.0.0.7, 7 so far`, "group.id")
+
+		w.run(max(patience, 2*every) + 1)
+		w.stays(10, Current)
+	}
 }

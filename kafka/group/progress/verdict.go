@@ -36,6 +36,7 @@ const (
 	BeyondEnd      Cause = "beyond_end"      // Stuck: the committed offset lies beyond the end of the log.
 	Restarts       Cause = "restarts"        // Stuck: consumers come and go without advancing.
 	Repeats        Cause = "repeats"         // Stuck: a member keeps going back to records that it has read.
+	Refused        Cause = "commits_refused" // Stuck: a consumer without a membership cannot commit, since the group has members.
 	Rejoins        Cause = "rejoins"         // Rebalancing: a running consumer keeps losing its membership.
 	Unassigned     Cause = "unassigned"      // NoMember: the members subscribe to the topic.
 	Expiring       Cause = "expiring"        // NoMember: the consumers have stopped, and retention is near.
