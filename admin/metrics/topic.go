@@ -72,9 +72,9 @@ func Topics(n *node.Node) prometheus.Collector {
 	}
 	m := &topicMetrics{
 		node:          n,
-		topicSize:     c.describe("topic_size_bytes", "Size of a topic's replicas on this node's disks.", "topic"),
+		topicSize:     c.describe("topic_size_bytes", "Size of a topic's replicas on this node, without preallocated space.", "topic"),
 		topicsUnshown: c.describe("topics_unshown", "Topics on this node that are summed as "+otherLabel+", since there are too many."),
-		size:          ofPartition("size_bytes", "Size of a replica on this node's disk."),
+		size:          ofPartition("size_bytes", "Size of a replica on this node, without preallocated space."),
 		logStart:      ofPartition("log_start_offset", "First offset of a replica, including what is in the object store."),
 		logEnd:        ofPartition("log_end_offset", "Offset that follows the last record of a replica."),
 		partitionsUnshown: c.describe("partitions_unshown",

@@ -214,7 +214,7 @@ func TestCommands(t *testing.T) {
 			t.Errorf("%q: code %d, want %d\nout  %q\nwant %q\nerr  %q, want %q", args, gotCode, code, gotOut, out, gotErr, errOut)
 		}
 	}
-	f(0, "", "TOPIC  PARTITIONS  REPLICAS  DISK  STORE  RATIO AT REST  GROWTH/DAY  LEVELS OFF AT\n", "", "topic", "list")
+	f(0, "", "TOPIC  PARTITIONS  REPLICAS  DISK  OF IT PREALLOCATED  STORE  RATIO AT REST  GROWTH/DAY  LEVELS OFF AT\n", "", "topic", "list")
 	f(0, "", "created a, 3 partitions\n", "", "topic", "create", "a", "-p", "3", "-c", "retention.ms=60000")
 	f(1, "", "", "TOPIC_ALREADY_EXISTS", "topic", "create", "a")
 	f(0, "", "kept a\n", "", "topic", "create", "a", "--if-not-exists")

@@ -47,11 +47,11 @@ func countReplicas(t kadm.TopicDetail) (replicas int) {
 	return replicas
 }
 
-const topicSpaceHead = "DISK\tSTORE\tRATIO AT REST\tGROWTH/DAY\tLEVELS OFF AT"
+const topicSpaceHead = "DISK\tOF IT PREALLOCATED\tSTORE\tRATIO AT REST\tGROWTH/DAY\tLEVELS OFF AT"
 
 func (t *topicSpace) cells() string {
 	if t == nil {
-		return "-\t-\t-\t-\t-"
+		return "-\t-\t-\t-\t-\t-"
 	}
 	store, growth := "-", "-"
 	if t.StoreBytes > 0 {
@@ -60,7 +60,8 @@ func (t *topicSpace) cells() string {
 	if t.CoversDay() {
 		growth = signedSize(t.Growth)
 	}
-	return fmt.Sprintf("%s\t%s\t%s\t%s\t%s", base.Size(t.DiskBytes), store, t.RatioCell(), growth, t.Level())
+	return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s",
+		base.Size(t.UsedBytes()), base.Size(t.PreallocatedBytes), store, t.RatioCell(), growth, t.Level())
 }
 
 func signedSize(bytes int64) string {
@@ -80,7 +81,10 @@ func (t *topicSpace) print(a *base.App) error {
 	if t.ReplicasMissing > 0 {
 		replicas = fmt.Sprintf("%d of %d replicas", t.Replicas, t.Replicas+t.ReplicasMissing)
 	}
-	text := fmt.Sprintf("  on %s, %s\n", replicas, t.Compression())
+	text := fmt.Sprintf("  %s take %s\n", replicas, t.Usage())
+	if compression := t.Compression(); compression != "" {
+		text += "  " + compression + "\n"
+	}
 	if t.CoversDay() {
 		text += fmt.Sprintf("  new records take %s a day, and the size changes by %s a day\n", base.Size(t.Intake), signedSize(t.Growth))
 	}
@@ -125,10 +129,10 @@ func (o topicOrder) compare(x, y *topicSpace) int {
 // writeDisks writes the table of `cluster status`.
 func writeDisks(w io.Writer, disks []forecast.Disk) {
 	if len(disks) > 0 {
-		fmt.Fprintln(w, "\nNODE\tDIRECTORY\tSIZE\tFREE\tRECORDS\tRATIO AT REST\tFORECAST")
+		fmt.Fprintln(w, "\nNODE\tDIRECTORY\tSIZE\tFREE\tRECORDS\tPREALLOCATED\tRATIO AT REST\tFORECAST")
 	}
 	for _, d := range disks {
-		escape.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n",
-			d.Node, d.Directory, base.Size(d.TotalBytes), base.Size(d.FreeBytes), base.Size(d.DiskBytes), d.RatioCell(), d.Outlook())
+		escape.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", d.Node, d.Directory, base.Size(d.TotalBytes), base.Size(d.FreeBytes),
+			base.Size(d.DiskBytes), base.Size(d.PreallocatedBytes), d.RatioCell(), d.Outlook())
 	}
 }

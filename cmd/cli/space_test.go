@@ -20,9 +20,9 @@ echo new | millrace produce orders
 printf 'anna=Storgata\nbob=Kirkegata\n' | millrace produce customers -K =
 {
 `+blocks[0]+blocks[1]+"millrace topic list --sort disk\n} | tee out\n"+
-		shows(`on all replicas, records take [0-9.]+ kB, and nothing waits for compression at rest`)+
-		shows(`no level yet: the history of [0-9]+ s is too short`)+
-		shows(`^1 +.*data +[0-9.]+ .B +[0-9.]+ .B +[0-9.]+ kB +- +[a-z]+`)+
+		shows(`all replicas take [0-9.]+ kB of disk$`)+
+		shows(`no forecast of its size yet: the history of [0-9]+ s is too short`)+
+		shows(`^1 +.*data +[0-9.]+ .B +[0-9.]+ .B +[0-9.]+ kB +0 B +- +[a-z]+`)+
 		prints("tail -2 out | cut -d ' ' -f 1", "orders customers")+
 		blocks[2]+prints("millrace consume orders", "new")+
 		"grep -rq Storgata data\n"+strings.Replace(blocks[3], "=1h", "=1s", 1)+

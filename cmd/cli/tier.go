@@ -78,8 +78,7 @@ func askStoreHint(s *remote.Session, topic string, partition int32, offset int64
 }
 
 func tierSummary(f node.TierFigures) string {
-	return fmt.Sprintf("%s local, %s remote (%s in the store), %s",
-		base.Size(f.LocalBytes), base.Size(f.RemoteBytes), base.Size(f.ObjectBytes), pending(f))
+	return fmt.Sprintf("%s in the object store for %s of records, %s", base.Size(f.ObjectBytes), base.Size(f.RemoteBytes), pending(f))
 }
 
 func pending(f node.TierFigures) string {
@@ -121,7 +120,7 @@ func writeTierRows(w io.Writer, t *topicDescription) {
 	if t.Tier == nil {
 		return
 	}
-	fmt.Fprintln(w, "\nPARTITION\tLOCAL START\tTIERED END\tLOCAL\tREMOTE\tIN STORE\tTO UPLOAD\tBEHIND")
+	fmt.Fprintln(w, "\nPARTITION\tLOCAL START\tTIERED END\tON LEADER\tREMOTE\tIN STORE\tTO UPLOAD\tBEHIND")
 	for _, p := range t.Partitions {
 		if r := p.Tier; r != nil {
 			fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\t%s\t%v\n",
@@ -160,7 +159,8 @@ func sumStores(reports map[int32]*adminapi.StoreReport) (sum *storeStatus) {
 func (s *storeStatus) place() string { return cmp.Or(s.URL, "tier/ in the data directory") }
 
 func (s *storeStatus) summary() string {
-	text := fmt.Sprintf("%s, %s", base.Count(int64(s.Partitions), "tiered partition"), tierSummary(s.TierFigures))
+	text := fmt.Sprintf("%s, %s of records on their leaders, %s",
+		base.Count(int64(s.Partitions), "tiered partition"), base.Size(s.LocalBytes), tierSummary(s.TierFigures))
 	if s.StateSeconds != nil && s.Error == "" {
 		text += fmt.Sprintf("; cluster state backed up %v ago", wholeSeconds(*s.StateSeconds))
 	}

@@ -280,7 +280,7 @@ func (b *busiest) write(out io.Writer) error {
 	if b.Traffic != nil {
 		writeTraffic(w, b.Traffic)
 	}
-	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS IN/S\tGROWTH/S")
+	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tON LEADERS\tRECORDS IN/S\tGROWTH/S")
 	for _, t := range b.Topics {
 		partitions, atLeast := strconv.Itoa(t.Partitions), ""
 		if t.Unknown > 0 {

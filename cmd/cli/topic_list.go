@@ -39,9 +39,10 @@ func topicListCommand(a *base.App) *cobra.Command {
 		Use:   "list",
 		Short: "List topics with their sizes, or those with partitions in trouble",
 		Long: `List topics with their sizes, or those with partitions in trouble.
-DISK counts all replicas, and STORE the object store. RATIO AT REST is how many times smaller the broker has made the records,
-beyond the compression with which they arrived. GROWTH/DAY is the change of DISK over the last day, and needs an hour of history.
-LEVELS OFF AT is the most that the topic will take on the disks at the present rate:
+DISK counts all replicas, with the space that is preallocated for their next records. STORE counts the object store.
+RATIO AT REST is how many times smaller the broker has made the records, beyond the compression with which they arrived.
+GROWTH/DAY is the change of the records on the disks over the last day, and needs an hour of history.
+LEVELS OFF AT is the peak that DISK will keep reaching at the present rate:
 "never" if nothing bounds it, and "unknown" while the history is too short.`,
 		Example: "  millrace topic list\n  millrace topic list --sort growth\n  millrace topic list --under-replicated-partitions",
 		Args:    base.NoArgs,

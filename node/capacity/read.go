@@ -61,7 +61,7 @@ func (s *Service) readDisks(allSegments bool) []forecast.DiskState {
 				r.StoreBytes = image.Tier(id).ObjectBytes
 			}
 			set.Replicas = append(set.Replicas, r)
-			d.RoomBytes += shard.Reader().PreallocatedBytes()
+			d.RoomBytes += r.PreallocatedBytes
 		}
 	}
 	return disks
@@ -109,6 +109,8 @@ func (s *Service) replicaOf(shard *engine.Shard, p *cluster.Partition, compressi
 		DiskBytes:    reader.DiskBytes(),
 		PendingBytes: compression.PendingBytes,
 		WaitingBytes: compression.WaitingBytes,
+
+		PreallocatedBytes: s.preallocatedBytes(reader),
 	}
 }
 

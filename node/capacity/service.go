@@ -47,6 +47,8 @@ type Service struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
+	inherited atomic.Pointer[map[string]int64] // The space that the active segments had at the start, by path.
+
 	mu       sync.Mutex
 	tracker  forecast.Tracker
 	reported time.Time
@@ -59,6 +61,7 @@ func New(o Options) *Service {
 	s := &Service{o: o, stop: stop}
 	s.latest.Store(&forecast.Report{})
 	reportQuery.Answer(o.RPC, func(_ context.Context, detail Detail) (*forecast.Report, error) { return s.report(detail), nil })
+	s.running.Go(func() { s.measureInherited(ctx) })
 	s.running.Go(func() { s.run(ctx) })
 	return s
 }

@@ -43,7 +43,7 @@ func TestCompressionThatIsBehind(t *testing.T) {
 
 	s := healthy()
 	s.Nodes[0].Space, s.Nodes[1].Space = []forecast.Disk{disk}, []forecast.Disk{disk}
-	const want = "40.0 GB of records take 10.0 GB (ratio 4.0), and 6.0 GB wait for compression at rest"
+	const want = "the records arrived as 40.0 GB (ratio 4.0); 6.0 GB are due for compression at rest"
 	if got := Diagnose(s).Stored.Compression(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

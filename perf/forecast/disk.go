@@ -32,6 +32,7 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 		plan                     diskPlan
 		p                        projection
 		intake, unknown, largest float64
+		overhead                 float64
 		settled                  int
 	)
 	starved := track.behindFor(state, min(max(track.pending.span()/4, lagMin), lagMax))
@@ -48,14 +49,16 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 		}
 
 		if t.Measured() {
-			o := newOutlook(s, setTrack, state.RoomBytes, starved)
+			o := newOutlook(s, setTrack, state, starved)
 			o.project(&s.Policy, &p)
 			o.describe(&p, &t)
 			plan.add(o, &p)
+			overhead += o.overhead(&p)
 
-			intake += float64(t.Intake)
+			possible := float64(t.Intake) + o.ratio*o.inflow.burst*day
+			intake += possible
 			if t.Trend == Unknown || (p.endless && p.reach < points-1) {
-				unknown += float64(t.Intake)
+				unknown += possible
 			}
 			if level := float64(t.LevelBytes); level > largest {
 				largest, settled = level, p.settled
@@ -81,7 +84,7 @@ func planDisk(state *DiskState, track *diskTrack, topics map[string]Topic) Disk 
 		d.FullInSeconds = math.Ceil(fullAt)
 	case d.HistorySeconds >= dailyHistoryMin && unknown <= unknownIntakeMax*intake && state.TotalBytes > 0:
 		d.Trend = Levels
-		d.LevelFraction = 1 - max(plan.capacity-plan.all.maxFrom(settled), 0)/float64(state.TotalBytes)
+		d.LevelFraction = 1 - max(plan.capacity-plan.all.maxFrom(settled)-overhead, 0)/float64(state.TotalBytes)
 	}
 	if d.Filling() {
 		plan.blame(&d)
@@ -100,9 +103,9 @@ func (o *outlook) describe(p *projection, t *Topic) {
 	switch {
 	case p.endless:
 		t.Trend = Grows
-	case p.known:
+	case p.known && o.inflow.burst == 0:
 		t.Trend = Levels
-		t.LevelBytes = int64(p.level())
+		t.LevelBytes = int64(p.level() + o.overhead(p))
 	}
 }
 

@@ -8,12 +8,15 @@
 //   - With a day of history, each coming day repeats the last one. With less, it looks only reachFactor times as far ahead as it has
 //     looked back, and what levels off later is unknown.
 //   - A surge above the usual rate is expected to last reachFactor times as long as it has.
+//   - One finished burst in a history of less than a day is not expected again. Since it might be a daily one, no level is given.
 //   - Records are expected to shrink as those have from which the inflow was taken.
 //   - A change of compression.type changes what the same records count, so the topic's history begins anew.
+//   - A level is a peak. It includes the most that has lately been preallocated, or has awaited compression.
 //   - What other programs keep on a disk is taken to stay as it is.
 //
 // Times are in seconds. Arrived bytes are those of records as they were first stored, with the compression of their batches. They are
 // about what Kafka would store, and compression at rest does not change them. Disk bytes are the space that the records take now.
+// Preallocated bytes come on top of those, but count as room in a disk's forecast, since the next records will take them.
 package forecast
 
 const (

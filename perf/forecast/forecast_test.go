@@ -105,6 +105,111 @@ func TestLevelIsWithinAFifthAfterOneCycle(t *testing.T) {
 	}
 }
 
+// The records of a slow log stay plain for hours, until they fill a chunk.
+func TestLevelIsThePeakOfDu(t *testing.T) {
+	w := newWorld(gb)
+	policy := kept(3 * day)
+	policy.SegmentAge = day
+	topic := w.add("a", 1, policy, even(2*mb))
+	topic.ratio = 0.1
+	topic.chunk = mb
+	w.run(2*day, nil)
+	for range 3 {
+		r := w.report()
+		peak := w.peak(5*day, topic.du)
+		wantWithinAFifth(t, "the topic's level", float64(r.Topics["a"].LevelBytes), peak)
+		wantWithinAFifth(t, "the disk's level", r.Disks[0].LevelFraction, peak/w.total)
+	}
+}
+
+func TestFinishedBurstIsNotExtrapolated(t *testing.T) {
+	for _, trickle := range []float64{0, 100} {
+		for _, at := range []float64{5, 10 * minute} {
+			w := newWorld(100 * mb)
+			w.step = SampleSeconds
+			w.add("loaded", 1, kept(7*day), func(now float64) float64 { return trickle + onlyIn(at, at+10, 4*mb)(now) })
+			w.run(at+35, nil)
+			w.run(3*hour, func() {
+				if r := w.report(); r.Disks[0].Trend != Unknown || r.Topics["loaded"].Trend != Unknown {
+					t.Fatalf("%.0f s after a load at %.0f s, beside %.0f B/s: %s", w.now-at, at, trickle, r.Disks[0].Outlook())
+				}
+			})
+		}
+	}
+}
+
+// plainFor is kept for records of which no compression is awaited.
+func plainFor(age float64) Policy {
+	p := kept(age)
+	p.CompressAfter = 0
+	return p
+}
+
+func onlyIn(from, to, rate float64) func(float64) float64 {
+	return func(now float64) float64 {
+		if now >= from && now < to {
+			return rate
+		}
+		return 0
+	}
+}
+
+func TestFinishedBurstIsNotBlamedForAnotherLoad(t *testing.T) {
+	w := newWorld(100 * mb)
+	w.step = SampleSeconds
+	w.add("loaded", 1, plainFor(7*day), onlyIn(5, 10, 8*mb))
+	w.add("steady", 1, plainFor(7*day), even(0.1*mb*day))
+	w.run(2*minute, nil)
+
+	d := w.disk()
+	if len(d.Fillers) != 1 || d.Fillers[0].Topic != "steady" {
+		t.Errorf("the fillers are %+v", d.Fillers)
+	}
+	wantWithinAFifth(t, "the time to full", d.FullInSeconds, w.untilFull())
+}
+
+func TestRepeatedBurstIsExtrapolated(t *testing.T) {
+	for _, period := range []float64{minute, 10 * minute, 3 * hour, day} {
+		w := newWorld(1200 * mb)
+		w.step = period / 12
+		w.add("loads", 1, plainFor(-1), func(now float64) float64 { return onlyIn(0, w.step, 100*mb/w.step)(math.Mod(now, period)) })
+		w.run(2*period+w.step, nil) // The first load precedes the history.
+		w.run(8*period, func() {
+			if d := w.disk(); d.Trend != Grows {
+				t.Fatalf("after %.1f periods of %.0f s: %s", w.now/period, period, d.Outlook())
+			}
+		})
+	}
+}
+
+func TestLoadThatAFullDiskRefusesHasNotFinished(t *testing.T) {
+	w := newWorld(100 * mb)
+	w.step = SampleSeconds
+	w.add("flood", 1, kept(-1), onlyIn(0, 30, 4*mb))
+	w.run(5*minute, nil)
+	if r := w.report(); r.Disks[0].Trend != Full || r.Topics["flood"].Trend != Grows {
+		t.Errorf("the disk has %+v, and the topic %+v", r.Disks[0], r.Topics["flood"])
+	}
+}
+
+func TestPreallocatedSpaceIsShownAndRanked(t *testing.T) {
+	a := Topic{Sizes: Sizes{DiskBytes: 36 * mb, ArrivedBytes: 36 * mb, PreallocatedBytes: 26 * mb, PendingBytes: 36 * mb}}
+	b := Topic{Sizes: Sizes{DiskBytes: 40 * mb, ArrivedBytes: 40 * mb}}
+	if CompareTopics("disk", &a, &b) >= 0 {
+		t.Error("40 MB rank before 62 MB")
+	}
+	for got, want := range map[string]string{
+		a.Usage():       "62.0 MB of disk: 36.0 MB of records, and 26.0 MB preallocated",
+		b.Usage():       "40.0 MB of disk",
+		a.Compression(): "36.0 MB are still too young for compression at rest",
+		b.Compression(): "",
+	} {
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestLevelFollowsAStepAndForgetsABackfill(t *testing.T) {
 	for name, rate := range map[string]func(float64) float64{
 		"step up":   stepUp(3*day, 3, cycling(10*gb)),

@@ -108,3 +108,18 @@ func (h history) scale(factor float64) {
 		h[i].written *= factor
 	}
 }
+
+// recentPeak is the highest value of the last day or two.
+type recentPeak struct {
+	today, yesterday int64
+	began            float64 // When today did.
+}
+
+func (p *recentPeak) observe(now float64, bytes int64) {
+	if now-p.began >= day {
+		*p = recentPeak{yesterday: p.today, began: now}
+	}
+	p.today = max(p.today, bytes)
+}
+
+func (p *recentPeak) bytes() int64 { return max(p.today, p.yesterday) }

@@ -12,6 +12,8 @@ type inflow struct {
 	reach float64      // How far ahead the rate holds.
 
 	surge, surgeFor float64 // A further rate, and how long it lasts.
+
+	burst float64 // The mean rate of a finished burst that is left out. It may yet turn out to be a daily one.
 }
 
 // within returns the bytes of the next so many seconds.
@@ -30,8 +32,8 @@ func (f *inflow) within(seconds float64) float64 {
 	return float64(whole/24)*f.daily[24] + from + (hours-float64(whole))*(to-from) + surge
 }
 
-// expectedInflow needs a history of historyMin.
-func expectedInflow(h history, s *ReplicaSet) inflow {
+// expectedInflow needs a history of historyMin. refused says that the disk takes no records, so that a pause is not the load's end.
+func expectedInflow(h history, s *ReplicaSet, refused bool) inflow {
 	span := h.span()
 	f := inflow{rate: h.writtenIn(span) / span, reach: reachFactor * span}
 
@@ -47,12 +49,34 @@ func expectedInflow(h history, s *ReplicaSet) inflow {
 		// A node may have restarted in the busiest hour, so the logs know the usual day better than the history does.
 		f.repeat(hours)
 		busiest = 2 * slices.Max(hours[:])
+	} else if since, finished := h.rateSinceBurst(); finished && !refused && since < f.rate {
+		f.burst = f.rate - since
+		f.rate = since
 	}
 
 	if h.writtenIn(hour) > 1.25*busiest {
 		f.findSurge(h)
 	}
 	return f
+}
+
+// rateSinceBurst reports whether the history is that of one finished burst, and returns the rate since. Of the time in which the last three
+// quarters of all bytes were written, the later half then has hardly any. That is never so for bursts that recur at even intervals.
+func (h history) rateSinceBurst() (rate float64, finished bool) {
+	all := h.writtenIn(h.span())
+	if all == 0 {
+		return 0, false
+	}
+
+	began := h[0]
+	for _, s := range h {
+		if s.written-h[0].written <= all/4 {
+			began = s
+		}
+	}
+	half := (h.last().at - began.at) / 2
+	since := h.writtenIn(half)
+	return since / half, since < all/10
 }
 
 // hourly holds the bytes of each hour of the last day, oldest first.

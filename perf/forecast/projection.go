@@ -48,10 +48,10 @@ type outlook struct {
 const ratioBytesMin = 64 << 10
 
 // newOutlook needs a history of historyMin. If compression is behind, nothing is expected of it.
-func newOutlook(s *ReplicaSet, track *setTrack, diskRoom int64, compressionBehind bool) outlook {
-	o := outlook{set: s, track: track, inflow: expectedInflow(track.history, s), ratio: 1}
+func newOutlook(s *ReplicaSet, track *setTrack, disk *DiskState, compressionBehind bool) outlook {
+	o := outlook{set: s, track: track, inflow: expectedInflow(track.history, s, disk.Full), ratio: 1}
 	sizes := s.sizes()
-	o.room = float64(sizes.DiskBytes + diskRoom)
+	o.room = float64(sizes.DiskBytes + disk.RoomBytes)
 
 	// Older records may have arrived with another codec, or with none, and then have shrunk several times more or less.
 	window := day
@@ -84,10 +84,23 @@ type projection struct {
 	settled  int   // The point from which the size depends on the inflow and no longer on the present records.
 	known    bool  // The history supports the points from settled on.
 	endless  bool  // Nothing bounds it.
+
+	young float64 // The most arrived bytes that it has taken to be too young for compression, once it has settled.
 }
 
-// level returns the size at which the set levels off.
+// level returns the size at which the records of the set level off.
 func (p *projection) level() float64 { return p.bytes.maxFrom(p.settled) }
+
+// overhead returns what a set takes at its peak beyond its level: preallocated space, and records that await compression for longer than
+// the policy's age, as those of a slow log do until they fill a chunk. Both are as they have been seen.
+func (o *outlook) overhead(p *projection) float64 {
+	held := p.level() / o.ratio // A peak beyond all that the logs will hold was that of a load which is over.
+	if o.inflow.rate+o.inflow.surge == 0 {
+		return min(float64(o.set.sizes().PreallocatedBytes), held)
+	}
+	pending := min(float64(o.track.pending.bytes()), held)
+	return (1-o.ratio)*max(pending-p.young, 0) + min(float64(o.track.preallocated.bytes()), held)
+}
 
 // supported returns the size at a point, which stays as it is beyond the reach.
 func (p *projection) supported(point int) float64 { return p.bytes[p.within(point)] }
@@ -158,6 +171,7 @@ func (o *outlook) project(policy *Policy, p *projection) {
 		p.bytes[i] = firm + p.freeable[i]
 	}
 
+	p.young = a.plain.maxFrom(p.settled)
 	limited := policy.RetentionAge >= 0 || policy.RetentionBytes >= 0
 	surgeOutlasts := o.inflow.surge == 0 || o.inflow.surgeFor >= ahead[p.settled]
 	p.endless = !limited && rate > 0

@@ -12,6 +12,9 @@ type Sizes struct {
 	ArrivedBytes int64 `json:"log_bytes"`               // What they took before compression at rest.
 	PendingBytes int64 `json:"pending_bytes,omitempty"` // Plain bytes that will be compressed.
 	WaitingBytes int64 `json:"waiting_bytes,omitempty"` // The part of those that is due.
+
+	// PreallocatedBytes is reserved for the next records. It is no part of DiskBytes, and retention does not count it.
+	PreallocatedBytes int64 `json:"preallocated_bytes"`
 }
 
 // Add adds the sizes of further replicas.
@@ -20,7 +23,11 @@ func (s *Sizes) Add(o Sizes) {
 	s.ArrivedBytes += o.ArrivedBytes
 	s.PendingBytes += o.PendingBytes
 	s.WaitingBytes += o.WaitingBytes
+	s.PreallocatedBytes += o.PreallocatedBytes
 }
+
+// UsedBytes returns what the segments take as du counts it.
+func (s Sizes) UsedBytes() int64 { return s.DiskBytes + s.PreallocatedBytes }
 
 // Ratio returns how many times smaller the records are for compression at rest.
 func (s Sizes) Ratio() float64 {
@@ -48,7 +55,7 @@ type Topic struct {
 	StoreBytes int64 `json:"store_bytes"`
 
 	Trend          Trend   `json:"trend"`
-	LevelBytes     int64   `json:"level_bytes,omitempty"` // With Levels: the most that it will take on the disks.
+	LevelBytes     int64   `json:"level_bytes,omitempty"` // With Levels: the peak of UsedBytes.
 	HistorySeconds float64 `json:"history_seconds"`       // The shortest among the replicas.
 
 	// These are in disk bytes a day, and are 0 without CoversDay and Measured, respectively.
@@ -203,7 +210,7 @@ var TopicOrders = []string{"disk", "store", "ratio", "growth", "level"}
 func CompareTopics(order string, a, b *Topic) int {
 	switch order {
 	case "disk":
-		return cmp.Compare(b.DiskBytes, a.DiskBytes)
+		return cmp.Compare(b.UsedBytes(), a.UsedBytes())
 	case "store":
 		return cmp.Compare(b.StoreBytes, a.StoreBytes)
 	case "ratio":

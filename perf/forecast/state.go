@@ -49,6 +49,7 @@ type Replica struct {
 	Others []int32 // The nodes of the partition's other replicas, in ascending order.
 
 	ArrivedBytes, DiskBytes int64
+	PreallocatedBytes       int64
 	PendingBytes            int64 // Plain bytes that will be compressed.
 	WaitingBytes            int64 // The part of those that is due.
 	StoreBytes              int64 // In the object store. Only one replica of a partition has them.
@@ -112,7 +113,10 @@ func (s *ReplicaSet) final(age float64) (sum Sizes) {
 func (s *ReplicaSet) sizes() (sum Sizes) {
 	for i := range s.Replicas {
 		r := &s.Replicas[i]
-		sum.Add(Sizes{DiskBytes: r.DiskBytes, ArrivedBytes: r.ArrivedBytes, PendingBytes: r.PendingBytes, WaitingBytes: r.WaitingBytes})
+		sum.Add(Sizes{
+			DiskBytes: r.DiskBytes, ArrivedBytes: r.ArrivedBytes, PendingBytes: r.PendingBytes, WaitingBytes: r.WaitingBytes,
+			PreallocatedBytes: r.PreallocatedBytes,
+		})
 	}
 	return sum
 }

@@ -24,6 +24,8 @@ type setTrack struct {
 	replicas map[any]*replicaTrack
 	form     int
 	seen     float64
+
+	pending, preallocated recentPeak
 }
 
 type replicaTrack struct {
@@ -57,7 +59,7 @@ func (t *Tracker) Observe(now float64, disks []DiskState) {
 				track.sets[s.Topic] = &setTrack{replicas: map[any]*replicaTrack{}, form: s.Form}
 			}
 			sizes := s.sizes()
-			track.sets[s.Topic].observe(now, fade, s, sizes.DiskBytes)
+			track.sets[s.Topic].observe(now, fade, s, sizes)
 			pending += sizes.PendingBytes
 		}
 		track.pending.add(now, 0, pending)
@@ -65,7 +67,7 @@ func (t *Tracker) Observe(now float64, disks []DiskState) {
 	}
 }
 
-func (t *setTrack) observe(now, fade float64, s *ReplicaSet, diskBytes int64) {
+func (t *setTrack) observe(now, fade float64, s *ReplicaSet, sizes Sizes) {
 	t.seen = now
 	var written float64
 	for i := range s.Replicas {
@@ -99,7 +101,9 @@ func (t *setTrack) observe(now, fade float64, s *ReplicaSet, diskBytes int64) {
 	if len(t.replicas) > len(s.Replicas) {
 		t.forgetDeparted(now)
 	}
-	t.history.add(now, written, diskBytes)
+	t.history.add(now, written, sizes.DiskBytes)
+	t.pending.observe(now, sizes.PendingBytes)
+	t.preallocated.observe(now, sizes.PreallocatedBytes)
 }
 
 // forgetDeparted takes the replicas that have left out of the history, so that a move relieves the forecast at once.

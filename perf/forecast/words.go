@@ -8,7 +8,7 @@ import (
 	"millrace/internal/units"
 )
 
-// Level returns the size at which a topic levels off, "never" or "unknown".
+// Level returns the peak at which a topic levels off, "never" or "unknown".
 func (t *Topic) Level() string {
 	switch t.Trend {
 	case Levels:
@@ -23,11 +23,11 @@ func (t *Topic) Level() string {
 func (t *Topic) Outlook() string {
 	switch t.Trend {
 	case Levels:
-		return "levels off at " + t.Level() + basis(t.HistorySeconds)
+		return "levels off with peaks of " + t.Level() + basis(t.HistorySeconds)
 	case Grows:
 		return "never levels off" + basis(t.HistorySeconds)
 	}
-	return "no level yet" + tooShort(t.HistorySeconds)
+	return "no forecast of its size yet" + tooShort(t.HistorySeconds)
 }
 
 // Outlook returns a clause about the disk's future.
@@ -66,17 +66,29 @@ func tooShort(history float64) string {
 	return ": the history of " + units.FormatSeconds(history) + " is too short"
 }
 
-// Compression returns a clause about the ratio and what is waiting.
+// Usage returns what the replicas take, as the object of a sentence.
+func (s Sizes) Usage() string {
+	text := units.FormatSize(s.UsedBytes()) + " of disk"
+	if s.PreallocatedBytes > 0 {
+		text += fmt.Sprintf(": %s of records, and %s preallocated", units.FormatSize(s.DiskBytes), units.FormatSize(s.PreallocatedBytes))
+	}
+	return text
+}
+
+// Compression returns clauses about what compression at rest has done and has yet to do, or "". It never says that nothing is left,
+// since a log's last few records are not examined.
 func (s Sizes) Compression() string {
-	waiting := "nothing waits"
+	var clauses []string
+	if s.shrunk() {
+		clauses = append(clauses, fmt.Sprintf("the records arrived as %s (ratio %.1f)", units.FormatSize(s.ArrivedBytes), s.Ratio()))
+	}
+	if young := s.PendingBytes - s.WaitingBytes; young > 0 {
+		clauses = append(clauses, units.FormatSize(young)+" are still too young for compression at rest")
+	}
 	if s.WaitingBytes > 0 {
-		waiting = units.FormatSize(s.WaitingBytes) + " wait"
+		clauses = append(clauses, units.FormatSize(s.WaitingBytes)+" are due for compression at rest")
 	}
-	if !s.shrunk() {
-		return fmt.Sprintf("records take %s, and %s for compression at rest", units.FormatSize(s.DiskBytes), waiting)
-	}
-	return fmt.Sprintf("%s of records take %s (ratio %.1f), and %s for compression at rest",
-		units.FormatSize(s.ArrivedBytes), units.FormatSize(s.DiskBytes), s.Ratio(), waiting)
+	return strings.Join(clauses, "; ")
 }
 
 // RatioCell returns the ratio for a table, or "-" where nothing is compressed at rest.

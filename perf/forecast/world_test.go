@@ -30,8 +30,10 @@ type worldTopic struct {
 	rate   func(now float64) float64 // Arrived bytes a second, of all partitions.
 	ratio  float64                   // Disk bytes for each byte that arrives from now on.
 	form   int
-	live   func(written float64) float64
-	logs   []*worldLog
+	// chunk, if it is set, is how much a log gathers before any of it is compressed. As much as it has gathered is preallocated.
+	chunk float64
+	live  func(written float64) float64
+	logs  []*worldLog
 }
 
 type worldLog struct {
@@ -112,6 +114,24 @@ func (l *worldLog) size() (bytes float64) {
 	return bytes
 }
 
+func (l *worldLog) plain() (bytes float64) {
+	for _, s := range l.segments {
+		bytes += s.plain
+	}
+	return bytes
+}
+
+func (t *worldTopic) preallocated(l *worldLog) float64 { return min(l.plain(), t.chunk) }
+
+// du is size with the preallocated space.
+func (t *worldTopic) du() float64 {
+	bytes := t.size()
+	for _, l := range t.logs {
+		bytes += t.preallocated(l)
+	}
+	return bytes
+}
+
 func (w *world) used() (bytes float64) {
 	for _, t := range w.topics {
 		bytes += t.size()
@@ -129,7 +149,7 @@ func (w *world) tick() {
 		bytes := t.rate(w.now-w.step/2) * w.step
 		for _, l := range t.logs {
 			l.append(w.now, bytes*l.weight*(0.9+0.2*w.random.Float64()), &t.policy)
-			if !w.stalled {
+			if !w.stalled && l.plain() >= t.chunk {
 				l.compress(t.rate(w.now)*l.weight*t.policy.CompressAfter, t.ratio)
 			}
 			if t.policy.Compact {
@@ -204,7 +224,7 @@ func (w *world) state(allSegments bool) []DiskState {
 	for _, t := range w.topics {
 		set := ReplicaSet{Topic: t.name, Policy: t.policy, Form: t.form}
 		for _, l := range t.logs {
-			r := Replica{ID: l, Written: int64(l.written), InSync: !l.copying}
+			r := Replica{ID: l, Written: int64(l.written), InSync: !l.copying, PreallocatedBytes: int64(t.preallocated(l))}
 			for _, s := range l.segments {
 				r.ArrivedBytes += int64(s.bytes)
 				r.DiskBytes += int64(s.diskBytes())

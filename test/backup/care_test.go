@@ -28,7 +28,7 @@ func TestOutageIsToldEverywhere(t *testing.T) {
 	healthy := func(end int) {
 		t.Helper()
 		await(t, ask(t, b, "topic", "describe", topic.Name),
-			`kB local, [\d.]+ kB remote \([\d.]+ k?B in the store\), nothing to upload`, fmt.Sprintf(`(?m)^0 +0 +%d .* 0 B +0s`, end))
+			`B in the object store for [\d.]+ kB of records, nothing to upload`, fmt.Sprintf(`(?m)^0 +0 +%d .* 0 B +0s`, end))
 		await(t, ask(t, b, "cluster", "status"), "object store s3://.*1 tiered partition.*cluster state backed up")
 		await(t, metrics(t, b), "store_failing 0", `store_requests_total{operation="PUT"} [1-9]`)
 		await(t, doctor, `ok +object store: .*PUT, GET, LIST and DELETE`, `ok +owner of`, `ok +uploads`)

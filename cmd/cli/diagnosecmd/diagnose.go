@@ -103,7 +103,10 @@ func writeDiagnosis(out io.Writer, r diagnosis.Report) error {
 	}
 
 	if r.Stored.DiskBytes > 0 {
-		fmt.Fprintf(&b, "\nOn the disks, %s.\n", r.Stored.Compression())
+		fmt.Fprintf(&b, "\nThe replicas on the measured nodes take %s.\n", r.Stored.Usage())
+	}
+	if compression := r.Stored.Compression(); compression != "" {
+		fmt.Fprintf(&b, "There, %s.\n", compression)
 	}
 	if len(r.Produce) > 0 {
 		fmt.Fprintln(&b, "\nThe mean time of a Produce request:")
