@@ -15,10 +15,15 @@ const (
 	heldSecondsMin = 10
 )
 
-// troubledGroups reports the groups whose verdicts amount to one of the causes.
+// stopped reports whether nothing reads for the group. It may lose records, but it is no part of the load.
+func (g *Group) stopped() bool {
+	return g.Members == 0 && (g.Verdict == "no_member" || g.Verdict == "skipped")
+}
+
+// troubledGroups reports the groups with consumers whose verdicts amount to one of the causes.
 func (a *analysis) troubledGroups(causes ...Cause) (found []Finding) {
 	for i, g := range a.sample.Groups {
-		if !slices.Contains(causes, g.Finding) || (g.Finding != SkippedRecords && a.isHeld(&g)) {
+		if g.stopped() || !slices.Contains(causes, g.Finding) || (g.Finding != SkippedRecords && a.isHeld(&g)) {
 			continue
 		}
 
@@ -42,6 +47,33 @@ func (a *analysis) troubledGroups(causes ...Cause) (found []Finding) {
 		found = append(found, f)
 	}
 	return found
+}
+
+// stoppedGroups reports the groups without consumers that have lost records, or are about to lose records or offsets.
+func (a *analysis) stoppedGroups() (found []Finding) {
+	for i, g := range a.sample.Groups {
+		if g.stopped() && g.Finding != "" {
+			found = append(found, Finding{
+				Cause: g.Finding, Nodes: []int32{}, severity: float64(-i), key: key{group: g.ID},
+				Subject:  fmt.Sprintf("group %q has no member, and its unread records are at stake", g.ID),
+				Text:     sentence("consumer group %q %s", g.ID, g.Summary),
+				Advice:   g.Advice,
+				Commands: command("group", "describe", g.ID),
+			})
+		}
+	}
+	return found
+}
+
+// isStoppedGroup reports whether the finding is one of stoppedGroups.
+func (f Finding) isStoppedGroup() bool { return !f.Bottleneck && f.key.group != "" }
+
+// groupWarning returns a sentence, after a space, about the worst of the stoppedGroups. It is empty without any.
+func (a *analysis) groupWarning() string {
+	if i := slices.IndexFunc(a.Findings, Finding.isStoppedGroup); i >= 0 {
+		return " " + sentence("%s.", a.Findings[i].Subject)
+	}
+	return ""
 }
 
 // noteUndecidedGroup names a group that looks wrong, but has no verdict yet, or says that all verdicts are missing.

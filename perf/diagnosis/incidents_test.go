@@ -154,3 +154,26 @@ func TestRequests(t *testing.T) {
 	check(t, "", "", produce(2, Call{Requests: 900, Pipelined: 300, Prompt: 600}, 90_000))
 	check(t, "", "", produce(600, Call{Requests: 600}, 600))
 }
+
+func TestGroupWithoutMembersLimitsNoLoad(t *testing.T) {
+	const warning = ` Group "billing" has no member, and its unread records are at stake.`
+	for verdict, cause := range map[string]Cause{"no_member": GrowingLag, "skipped": SkippedRecords} {
+		s := healthy()
+		s.Groups = []Group{group(cause)}
+		s.Groups[0].Members = 0
+		s.Groups[0].Verdict = verdict
+		f := func(summary string) {
+			t.Helper()
+			r := Diagnose(s)
+			if r.Summary != summary+warning || len(r.Findings) != 1 || r.Findings[0].Cause != cause || r.Findings[0].Bottleneck {
+				t.Errorf("%s: got %q with %+v", verdict, r.Summary, r.Findings)
+			}
+		}
+		f("No limit of this load was found.")
+
+		for i := range s.Nodes {
+			s.Nodes[i].Topics = nil
+		}
+		f("No records were written or read, so there was no load whose limit could be found.")
+	}
+}

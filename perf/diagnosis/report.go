@@ -157,6 +157,7 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	// No client waits for these yet, but they matter more than any waste.
 	a.add(false, a.fillingDisks())
 	a.add(false, a.laggingCompression())
+	a.add(false, a.stoppedGroups())
 
 	// A producer that waits for each record also sends tiny batches, and a linger would only slow it down.
 	a.add(false, floods)
@@ -169,7 +170,7 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 
 	a.divideProduce()
 	a.sumSizes()
-	a.Summary = a.summary() + a.spaceWarning()
+	a.Summary = a.summary() + a.spaceWarning() + a.groupWarning()
 	return a.Report
 }
 
@@ -242,6 +243,8 @@ func (a *analysis) divideProduce() {
 func (a *analysis) summary() string {
 	busiest := fmt.Sprintf("The busiest measured resource is %s. The capacity of the network is not measured.", a.Busiest)
 	limited := len(a.Findings) > 0 && a.Findings[0].Bottleneck
+	warned := len(a.Findings) > 0 &&
+		(a.Findings[0].Cause == FillingDisk || a.Findings[0].Cause == CompressionBehind || a.Findings[0].isStoppedGroup())
 	idle := !slices.ContainsFunc(a.measured, func(n *Node) bool { return len(n.Topics) > 0 })
 	var unreachable []int32
 	for _, n := range a.sample.Nodes {
@@ -266,14 +269,14 @@ func (a *analysis) summary() string {
 	case len(a.measured) < len(a.sample.Nodes):
 		return fmt.Sprintf("Only %d of %d nodes were measured, and no limit was found on them. %s",
 			len(a.measured), len(a.sample.Nodes), busiest)
-	case len(a.Findings) > 0 && (a.Findings[0].Cause == FillingDisk || a.Findings[0].Cause == CompressionBehind):
+	case idle && (warned || len(a.Findings) == 0):
+		return "No records were written or read, so there was no load whose limit could be found."
+	case warned:
 		return "No limit of this load was found."
 	case len(a.Findings) > 0 && a.Findings[0].Cause == RoundTrips:
 		return "The cluster is idle while " + a.Findings[0].Subject + " waits for round trips. " + busiest
 	case len(a.Findings) > 0:
 		return "No limit was found, but capacity is wasted by " + a.Findings[0].Subject + ". " + busiest
-	case idle:
-		return "No records were written or read, so there was no load whose limit could be found."
 	}
 	return "No limit of this load was found. " + busiest
 }
