@@ -130,7 +130,7 @@ export function partitionColumns(kit, topic) {
     figure("Start", (p) => kit.whole(p.log_start_offset)),
     figure("Last stable", (p) => kit.whole(p.last_stable_offset)),
     figure("End", (p) => kit.whole(p.high_watermark)),
-    figure("Size", (p) => kit.bytes(p.bytes)),
+    figure("Records of one replica", (p) => kit.bytes(p.bytes)),
   ];
 }
 

@@ -14,9 +14,9 @@ import { compressionAtRest } from "./units.js";
  *   allowed: (n: number) => string,
  *   clusterPoints: () => Promise<object[]>, nodesMissing: () => number[], topicColumns: Column<any>[], groupColumns: Column<any>[]}} Kit
  * @typedef {{directory: string, backend: string, reason?: string, free_bytes: number, total_bytes: number, error?: string,
- *   cordoned?: boolean}} Disk
+ *   cordoned?: boolean, full?: boolean}} Disk
  * @typedef {{node_id: number, directory: string, total_bytes: number, free_bytes: number, disk_bytes: number, ratio: number,
- *   outlook: string, filling: boolean, fillers?: {topic: string}[]}} Forecast
+ *   preallocated_bytes: number, outlook: string, filling: boolean, fillers?: {topic: string}[]}} Forecast
  * @typedef {{name: string, label?: string, value: number, limit: number, bytes: boolean}} Gauge
  * @typedef {{node_id: number, rack: string, endpoints: string[], registered: number}} Broker
  * @typedef {{name: string, security_protocol: string, bootstrap_servers: string}} Listener
@@ -62,6 +62,7 @@ export function overviewView(kit) {
     { title: "Node", text: (d) => String(d.node_id) }, { title: "Directory", text: (d) => d.directory },
     { title: "Free", number: true, text: (d) => kit.bytes(d.free_bytes) + " of " + kit.bytes(d.total_bytes) },
     { title: "Records", number: true, text: (d) => kit.bytes(d.disk_bytes) },
+    { title: "Preallocated", number: true, text: (d) => kit.bytes(d.preallocated_bytes) },
     { title: "Compression at rest", number: true, text: (d) => compressionAtRest(d.ratio) || "–" },
     { title: "Forecast", text: (d) => d.outlook + (d.fillers ? "; filled by " + d.fillers.map((f) => f.topic).join(", ") : ""),
       alarm: (d) => d.filling },
@@ -116,12 +117,15 @@ export function nodeView(kit) {
   let findings = [];
   /** @type {(d: Disk) => boolean} */
   const stalled = (d) => findings.some((line) => line.startsWith(`data directory ${d.directory} `));
+  /** @type {(d: Disk) => string} nearly full is as in the alert MillraceDiskFilling */
+  const fault = (d) => stalled(d) ? "stalled" : d.full ? "full, refuses records" :
+    d.total_bytes > 0 && d.free_bytes < d.total_bytes / 10 ? "nearly full" : "";
   const disks = kit.table("Disks", /** @type {Column<Disk>[]} */ ([
     { title: "Directory", text: (d) => d.directory }, { title: "Backend", text: (d) => d.backend + (d.reason ? ", " + d.reason : "") },
     { title: "Free", number: true, text: (d) => d.total_bytes < 0 ? "?" : bytes(d.free_bytes) + " of " + bytes(d.total_bytes) },
     { title: "Used", meter: (/** @type {Disk} */ d) => d.total_bytes > 0 ? 1 - d.free_bytes / d.total_bytes : null },
-    { title: "State", text: (d) => d.error || (stalled(d) ? "stalled" : d.cordoned ? "cordoned" : "healthy"),
-      alarm: (d) => Boolean(d.error) || stalled(d) },
+    { title: "State", text: (d) => d.error || fault(d) || (d.cordoned ? "cordoned" : "healthy"),
+      alarm: (d) => Boolean(d.error || fault(d)) },
   ]), (d) => d.directory);
   const limits = kit.table("Limits", /** @type {Column<Gauge>[]} */ ([
     { title: "Resource", text: (g) => g.label ?? g.name }, { title: "Now", number: true, text: (g) => (g.bytes ? bytes : whole)(g.value) },

@@ -322,7 +322,8 @@ const topicColumns = [
   { title: "Replicas", number: true, text: (t) => t.replication_factor ? whole(t.replication_factor) : "–" },
   { title: "Cleanup", text: (t) => t.cleanup_policy === null ? "not allowed to see" : t.cleanup_policy.replace(",", ", ") || "none" },
   { title: "Offsets", number: true, text: (t) => atLeast(t, whole(t.offsets)), sort: "offsets" },
-  { title: "Size", number: true, text: (t) => atLeast(t, bytes(t.bytes)), sort: "size" },
+  { title: "Replicas take", number: true, sort: "disk",
+    text: ({ space: s }) => s ? (s.replicas_missing ? "≥ " : "") + bytes(s.disk_bytes + s.preallocated_bytes) : "–" },
   { title: "Records in", number: true, text: (t) => perSecond(count)(t.records_in_per_second), sort: "rate" },
   { title: "Growth", number: true, text: (t) => perSecond(bytes)(t.bytes_growth_per_second) },
 ];
@@ -387,7 +388,7 @@ function listView(name, title, columns, key, orders, total = allowed) {
 }
 
 function topicsView(given) {
-  const list = listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets", "condition"])(given);
+  const list = listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "disk", "offsets", "condition"])(given);
   const form = newTopicForm(kit);
   return {
     title: list.title,

@@ -18,7 +18,7 @@ export function tierSection(kit) {
     { title: "Partition", text: (/** @type {TieredPartition} */ p) => String(p.partition) },
     figure("Local start", (t) => kit.whole(t.local_start_offset)),
     figure("Tiered end", (t) => kit.whole(t.tiered_end_offset)),
-    figure("Local", (t) => kit.bytes(t.local_bytes)),
+    figure("On the leader", (t) => kit.bytes(t.local_bytes)),
     figure("Remote", (t) => kit.bytes(t.remote_bytes)),
     figure("In the store", (t) => kit.bytes(t.object_bytes)),
     figure("To upload", (t) => kit.bytes(t.pending_bytes)),

@@ -10,7 +10,7 @@ import { compressionAtRest, explainer, fromUnits, inWords, numberAmbiguity, unit
 
 /**
  * @typedef {import("./cluster.js").Partition} Partition
- * @typedef {{disk_bytes: number, waiting_bytes?: number, store_bytes: number, replicas: number, ratio: number,
+ * @typedef {{disk_bytes: number, preallocated_bytes: number, pending_bytes?: number, store_bytes: number, replicas: number, ratio: number,
  *   replicas_missing?: number, daily: boolean, intake_bytes_per_day: number, outlook: string}} Space
  * @typedef {{id: string, created: number, partitions: number, rows: Partition[], denied?: string[], space?: Space}} Topic
  * @typedef {{elements: HTMLElement[], update: (topic: Topic) => Promise<void>, start?: () => void,
@@ -27,10 +27,11 @@ const pageSize = 200; // Partitions.
 
 /** @type {(kit: Kit, space: Space) => string} */
 const spaceInWords = ({ bytes, whole }, s) =>
-  `${s.replicas === 1 ? "Its replica takes" : `Its ${whole(s.replicas)} replicas take`} ${bytes(s.disk_bytes)}` +
+  `${s.replicas === 1 ? "Its replica takes" : `Its ${whole(s.replicas)} replicas take`} ${bytes(s.disk_bytes + s.preallocated_bytes)}` +
+  (s.preallocated_bytes ? `, of which ${bytes(s.preallocated_bytes)} are preallocated` : "") +
   (s.replicas_missing ? `, without ${whole(s.replicas_missing)} more that no node reports. ` : ". ") +
   (compressionAtRest(s.ratio) ? `Compression at rest is ${compressionAtRest(s.ratio)}. ` : "") +
-  (s.waiting_bytes ? `${bytes(s.waiting_bytes)} wait for compression at rest. ` : "") +
+  (s.pending_bytes ? `${bytes(s.pending_bytes)} have yet to be compressed at rest. ` : "") +
   (s.store_bytes ? `The object store has ${bytes(s.store_bytes)}. ` : "") +
   (s.daily && s.intake_bytes_per_day ? `New records take ${bytes(s.intake_bytes_per_day)} a day. ` : "") + `Forecast: ${s.outlook}.`;
 
@@ -114,7 +115,7 @@ function partitionsTab(kit, name) {
     { title: "Growth", number: true, text: (p) => perSecond(rates.of(p)?.bytes, kit.bytes) },
   ], (p) => p.partition);
   const created = h("p", { class: "soft" });
-  const totals = kit.table("Totals", kit.topicColumns.slice(1), () => 1);
+  const totals = kit.table("Totals", kit.topicColumns.slice(1).filter((c) => c.sort !== "disk"), () => 1);
   const age = h("p", { class: "soft" }, "These totals can be a few seconds older than the partitions below.");
   const space = h("p");
   const tier = tierSection(kit);

@@ -25,7 +25,7 @@ func LoopTotals(kafka *netio.Metrics, devices *mqtt.Server) (loops []diagnosis.L
 			loops = append(loops, diagnosis.Loop{
 				Protocol: protocol, Index: i, BusySeconds: load.Busy.Seconds(), Connections: load.Connections,
 				BusiestFraction: load.BusiestFraction,
-				BusiestUser: escape.ID(load.BusiestUser), BusiestClient: escape.ID(load.BusiestClient),
+				BusiestUser:     escape.ID(load.BusiestUser), BusiestClient: escape.ID(load.BusiestClient),
 			})
 		}
 	}

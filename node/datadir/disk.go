@@ -10,6 +10,7 @@ type Disk struct {
 	TotalBytes int64  `json:"total_bytes"`
 	FreeBytes  int64  `json:"free_bytes"` // available to the broker
 	Cordoned   bool   `json:"cordoned"`   // it gets no new partitions
+	Full       bool   `json:"full"`       // it refuses records for lack of space
 	Error      string `json:"error,omitempty"`
 }
 
@@ -22,6 +23,7 @@ func (d *Set) Disks() (list []Disk) {
 			disk.Backend, disk.Reason = at.fs.Backend()
 		}
 		disk.TotalBytes, disk.FreeBytes = at.sizes()
+		disk.Full = at.store.Metrics().SpaceLow.Load() != 0
 		if err := at.store.Failed(); err != nil {
 			disk.Error = err.Error()
 		}
