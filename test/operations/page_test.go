@@ -208,3 +208,15 @@ func TestPageBehindAProxyNeedsNoFinalSlash(t *testing.T) {
 	})
 	browser.sees(`orders\s+healthy`)
 }
+
+func TestPageCallsNoFullDiskHealthy(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	topic := b.CreateTopic(t, "orders", 1, nil)
+	bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.BatchOf(strings.Repeat("x", 500_000)))
+	browser.show("http://"+b.AdminAddr+"/#/topic?name=orders", 1280, 900, "light")
+	browser.sees("Its replica takes .*, of which .* are preallocated.* have yet to be compressed")
+
+	full := startWithPage(t, map[string]string{"millrace.disk.free.bytes.min": fmt.Sprint(int64(1) << 50)})
+	browser.show("http://"+full.AdminAddr+"/#/node", 1280, 900, "light")
+	browser.sees("Disks.*full, refuses records")
+}

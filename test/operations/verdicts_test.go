@@ -1,12 +1,19 @@
 package operations
 
 import (
+	"fmt"
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/admin"
+	"millrace/kafka/group/progress"
+	"millrace/kafka/groupapi"
+	"millrace/perf/diagnosis"
+	"millrace/perf/forecast"
 	bt "millrace/test/brokertest"
 )
 
@@ -191,4 +198,98 @@ func TestPageSaysWhoWouldLoseRecords(t *testing.T) {
 	browser.eval(`window.proceed()`)
 	bt.Eventually(t, "the records that were shown are deleted", func() bool { return c.LogStart(topic, 0) == 10 })
 	browser.wantNoFaults()
+}
+
+func TestRefusedCommitsAreTrouble(t *testing.T) {
+	b := startWithPage(t, map[string]string{"group.initial.rebalance.delay.ms": "0"})
+	topic := b.CreateTopic(t, "orders", 1, nil)
+	bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.Numbered(0, 10))
+	member := takeTopic(t, b, "billing", topic)
+	bt.Want(t, "commit", member.Commit(8, topic, 10, nil), bt.ErrNone)
+	awaitOutput(t, b, "current", "group", "describe", "billing")
+
+	for _, client := range []string{"flink", "adminclient-1"} {
+		outsider := b.NewMember(t, "billing")
+		outsider.Generation = -1
+		outsider.ClientID = &client
+		for range 4 {
+			bt.Want(t, "commit", outsider.Commit(8, topic, 5, nil), bt.ErrUnknownMember)
+		}
+	}
+	awaitOutput(t, b, `billing .*STUCK`, "group", "list")
+	awaitOutput(t, b, `refuses the commits of client "flink" at 127[\d.]+, 4 so far.*group.id`, "group", "describe", "billing")
+	awaitText(t, b, "/metrics", `\nmillrace_group_trouble{group="billing",partition="",topic="",verdict="stuck"} 1\n`)
+
+	bt.Want(t, "leave", member.Leave(), bt.ErrNone)
+	awaitOutput(t, b, `billing .*no member`, "group", "list")
+}
+
+func TestResetsMakeNoConsumer(t *testing.T) {
+	b := startWithPage(t, map[string]string{"group.initial.rebalance.delay.ms": "0", "millrace.admin.write": "true"})
+	topic := b.CreateTopic(t, "orders", 1, nil)
+	bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.Numbered(0, 100))
+	groups := []string{"by-command", "by-page"}
+	for _, group := range groups {
+		m := takeTopic(t, b, group, topic)
+		bt.Want(t, "commit", m.Commit(8, topic, 1, nil), bt.ErrNone)
+		bt.Want(t, "leave", m.Leave(), bt.ErrNone)
+		awaitOutput(t, b, "no member", "group", "describe", group)
+	}
+
+	for offset := 10; offset <= 50; offset += 10 {
+		awaitOutput(t, b, "orders", "group", "reset-offsets", "by-command", "--topic", "orders", "--to-offset", fmt.Sprint(offset), "--execute")
+		wantPost(t, b, "/api/group/reset", fmt.Sprintf(`{"id":"by-page","topic":"orders","offsets":{"0":%d}}`, offset), 200, "")
+		for _, group := range groups {
+			var r progress.Report
+			bt.Eventually(t, "the reset is judged", func() bool {
+				r = reportOf(t, b, group)
+				return len(r.Partitions) == 1 && r.Partitions[0].Offset == int64(offset)
+			})
+			bt.Want(t, "the verdict of "+group, r.Verdict, progress.NoMember)
+		}
+	}
+}
+
+func reportOf(t *testing.T, b *bt.Broker, group string) progress.Report {
+	c := bt.Dial(t, b.Addr)
+	defer c.NetConn.Close()
+	g := kmsg.NewOffsetFetchRequestGroup()
+	g.Group = group
+	groupapi.AskProgress(&g, true /* detailed */)
+	resp := c.Request(&kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{g}}, 8).(*kmsg.OffsetFetchResponse)
+	r, _ := groupapi.Progress(&resp.Groups[0])
+	return r
+}
+
+// Other tests may saturate the host, so findings about its CPU and disk are allowed.
+func TestDiagnosisOfAnIdleHostBlamesNoForgottenGroupAndNoFinishedLoad(t *testing.T) {
+	bt.Long(t)
+	b := startWithPage(t, map[string]string{"group.initial.rebalance.delay.ms": "0"})
+	topic := b.CreateTopic(t, "loaded", 1, map[string]string{"retention.ms": "-1"})
+	m := takeTopic(t, b, "forgotten", topic)
+	bt.Want(t, "commit", m.Commit(8, topic, 0, nil), bt.ErrNone)
+	bt.Want(t, "leave", m.Leave(), bt.ErrNone)
+	loaded := &feed{Topic: topic, broker: b}
+	bt.Eventually(t, "the topic has a history", func() bool { return loaded.space(t).HistorySeconds > 0 })
+
+	c := bt.Dial(t, b.Addr)
+	for range 80 {
+		c.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("x", 500_000)))
+	}
+	c.Request(bt.DeleteRecordsRequest(topic, 0, 8), 2)
+	bt.Eventually(t, "the load has a past", func() bool { return loaded.space(t).HistorySeconds >= 25 })
+	bt.Eventually(t, "the load counts as finished", func() bool { return loaded.space(t).Intake == 0 })
+	bt.Want(t, "the topic's trend", loaded.space(t).Trend, forecast.Unknown)
+
+	var answer admin.Diagnosis
+	b.AdminJSON(t, "diagnosis", &answer, "seconds", "1")
+	t.Log(answer.Summary)
+	for _, f := range answer.Findings {
+		if f.Cause == diagnosis.FillingDisk || (f.Cause == diagnosis.SkippedRecords && f.Bottleneck) {
+			t.Errorf("a finding is %+v", f)
+		}
+	}
+	if !regexp.MustCompile(`^No records were written or read.* Group "forgotten" has no member`).MatchString(answer.Summary) {
+		t.Errorf("the summary is %q", answer.Summary)
+	}
 }
