@@ -48,7 +48,7 @@ func TestTop(t *testing.T) {
 	}
 	code, out, errOut := with()
 	for _, want := range []string{"node 7", `UNHEALTHY: disk \x1b[2J`, "0.50 CPUs", "p99 -,",
-		"orders  3           40       2.0 kB  12            -", `\x1b[31mred\x0a`, "1.5 kB", `g\u202e`, "9    -3", "STUCK"} {
+		"orders  3           40       2.0 kB      12            -", `\x1b[31mred\x0a`, "1.5 kB", `g\u202e`, "9    -3", "STUCK"} {
 		if code != exitDone || !strings.Contains(out, want) {
 			t.Errorf("code %d %s, no %q in\n%s", code, errOut, want, out)
 		}
