@@ -38,7 +38,8 @@ type resetRow struct {
 	Partition int32  `json:"partition"`
 	Current   *int64 `json:"current"` // null if no offset is committed
 	Offset    int64  `json:"offset"`
-	Lag       int64  `json:"lag"` // The lag after the reset.
+	Lag       int64  `json:"lag"`            // The lag after the reset.
+	Note      string `json:"note,omitempty"` // Why Offset is not what was asked for.
 }
 
 type resetPreview struct {
@@ -115,7 +116,7 @@ func (v *view) committedIn(ctx context.Context, group string, t *cluster.Topic) 
 	return committed
 }
 
-// locate asks the partition's leader for its offsets, and fills in the row's new offset and lag.
+// locate asks the partition's leader for its offsets, and fills in the row's new offset, lag and note.
 func (v *view) locate(ctx context.Context, row *resetRow, t *cluster.Topic, target reset.Target) error {
 	position := partition.Position{Shard: model.ShardID{Topic: t.ID, Partition: row.Partition}, Epoch: -1}
 	if target.Kind == reset.Time {
@@ -125,7 +126,9 @@ func (v *view) locate(ctx context.Context, row *resetRow, t *cluster.Topic, targ
 	if err != nil {
 		return err
 	}
-	move, err := target.Apply(row.Current, reset.Log{Start: at.LogStart, HighWatermark: at.HighWatermark, AtTime: at.Offset})
+	log := reset.Log{Start: at.LogStart, HighWatermark: at.HighWatermark, AtTime: at.Offset}
+	move, err := target.Apply(row.Current, log)
+	row.Note = target.Note(move, log)
 	row.Offset, row.Lag = move.Offset, max(at.HighWatermark-move.Offset, 0)
 	return err
 }

@@ -51,7 +51,8 @@ func groupResetCommand(a *base.App) *cobra.Command {
 		Use:   "reset-offsets GROUP",
 		Short: "Reset a group's committed offsets; without --execute, only show the plan",
 		Long: `Move the committed offsets of a group that has no members. Without --execute nothing changes: the new offsets
-are only shown beside the current ones. An offset outside of the log moves to the log's nearer end, and a note says so.
+are only shown beside the current ones. An offset outside of the log moves to the log's nearer end, and a time after the
+last record to its end. A note says so.
 
 In a share group it moves the start offsets: every record from there on is delivered, even one that was accepted before.`,
 		Example: `  millrace group reset-offsets billing --topic orders --to-earliest
@@ -184,6 +185,11 @@ func resetOffsets(ctx context.Context, a *base.App, adm *remote.Session, group s
 		}
 	}
 	if f.export {
+		for _, r := range rows {
+			if r.Note != "" { // The file has no column for it.
+				escape.Fprintf(a.Err, "%s:%d gets offset %d: %s\n", r.Topic, r.Partition, r.After, r.Note)
+			}
+		}
 		return writeOffsetFile(a.Out, rows)
 	}
 	if f.asJSON {
@@ -240,15 +246,15 @@ func (f *resetFlags) plan(ctx context.Context, adm *remote.Session, group string
 		if at, ok := timed[tp]; ok && at.Err == nil {
 			log.AtTime = at.Offset
 		}
-		move, err := f.targetOf(tp).Apply(row.Before, log)
+		target := f.targetOf(tp)
+		move, err := target.Apply(row.Before, log)
 		if err != nil {
 			return nil, fmt.Errorf("cannot shift %s:%d, where group %s has no committed offset: name the other partitions, as in "+
 				"--topic %[1]s:0,1, or give --to-earliest, --to-latest or --to-offset", tp.Topic, tp.Partition, escape.Label(group))
 		}
 		row.After = move.Offset
-		if move.Offset != move.Requested {
-			row.Note = fmt.Sprintf("%d is outside of the log, %d to %d", move.Requested, log.Start, log.HighWatermark)
-		} else if f.backup != "" && log.HighWatermark > f.file.saved[tp] {
+		row.Note = target.Note(move, log)
+		if row.Note == "" && f.backup != "" && log.HighWatermark > f.file.saved[tp] {
 			row.Note = "it has more records than the backup; if any precede the restored ones, the group reads some twice"
 		}
 		if row.Before != nil {

@@ -112,6 +112,9 @@ func testGroupCommands(t *testing.T, protocol string, opts ...kgo.Opt) {
 	reset(3, "--to-latest")
 	reset(3, "--to-offset", "99")
 	reset(0, "--to-datetime", time.Now().Add(-time.Hour).UTC().Format(time.RFC3339))
+	plan := []string{"group", "reset-offsets", "billing", "--topic", "orders"}
+	f(0, "no record is that late", append(plan, "--to-datetime", "2200-01-01T00:00:00Z")...)
+	f(0, "orders:0 gets offset 3: 99 is outside of the log, 0 to 3", append(plan, "--to-offset", "99", "--export")...)
 	f(0, "orders", "group", "delete-offsets", "billing", "--topic", "orders")
 	f(0, "", "group", "reset-offsets", "billing", "--topic", "orders", "--to-latest", "--execute")
 	f(0, "billing", "group", "delete", "billing")

@@ -63,7 +63,7 @@ func TestAdminResetsOffsets(t *testing.T) {
 	for query, offset := range map[string]int{"earliest": 2, "latest": 10, "time&value=4500": 5, "time&value=0": 2, "time&value=99000": 10,
 		"offset&value=7": 7, "offset&value=99": 10, "shift&value=-1": 5, "shift&value=-99": 2} {
 		wantGet(t, b, "/api/group/reset?id=g&topic=t&to="+query,
-			fmt.Sprintf(`200 {"rows":\[{"partition":0,"current":6,"offset":%d,"lag":%d}`, offset, 10-offset))
+			fmt.Sprintf(`200 {"rows":\[{"partition":0,"current":6,"offset":%d,"lag":%d[,}]`, offset, 10-offset))
 	}
 	wantGet(t, b, "/api/group/reset?id=g&topic=t&to=shift&value=-1", `200 {"rows":\[{[^}]*}\],.*"skipped":\[1\]`)
 	wantGet(t, b, "/api/group/reset?id=g&topic=t&to=latest", `200 .*"skipped":\[\]`)

@@ -4,6 +4,7 @@ package reset
 
 import (
 	"errors"
+	"fmt"
 	"math"
 )
 
@@ -33,7 +34,7 @@ type Target struct {
 type Log struct {
 	Start         int64
 	HighWatermark int64
-	// AtTime is the offset of the first record at or after the target's time, or negative if there is none. Only Time uses it.
+	// AtTime is the offset of the first record at or after the target's time, or negative or the end if there is none. Only Time uses it.
 	AtTime int64
 }
 
@@ -70,6 +71,17 @@ func (t Target) Apply(committed *int64, log Log) (Move, error) {
 		requested = saturatingAdd(*committed, t.Value)
 	}
 	return Move{Offset: max(min(requested, log.HighWatermark), log.Start), Requested: requested}, nil
+}
+
+// Note says why a move does not go where the target asks, or returns "" if it does. Callers must show it to the operator.
+func (t Target) Note(m Move, log Log) string {
+	switch {
+	case m.Offset != m.Requested:
+		return fmt.Sprintf("%d is outside of the log, %d to %d", m.Requested, log.Start, log.HighWatermark)
+	case t.Kind == Time && m.Offset == log.HighWatermark:
+		return "no record is that late, so this is the end of the log"
+	}
+	return ""
 }
 
 func saturatingAdd(a, b int64) int64 {

@@ -32,6 +32,24 @@ func TestApply(t *testing.T) {
 	f(Target{Time, 1000}, nil, Move{50, 50})
 }
 
+func TestMoveToAnotherPlaceThanAskedHasANote(t *testing.T) {
+	f := func(target Target, atTime int64, want string) {
+		t.Helper()
+		log := Log{Start: 10, HighWatermark: 50, AtTime: atTime}
+		move, _ := target.Apply(new(int64(20)), log)
+		if got := target.Note(move, log); got != want {
+			t.Errorf("%+v: got %q, want %q", target, got, want)
+		}
+	}
+	f(Target{Latest, 0}, -1, "")
+	f(Target{Offset, 50}, -1, "")
+	f(Target{Offset, 51}, -1, "51 is outside of the log, 10 to 50")
+	f(Target{Shift, -11}, -1, "9 is outside of the log, 10 to 50")
+	f(Target{Time, 1000}, 49, "")
+	f(Target{Time, 1000}, 50, "no record is that late, so this is the end of the log")
+	f(Target{Time, 1000}, -1, "no record is that late, so this is the end of the log")
+}
+
 func TestShiftNeedsACommittedOffset(t *testing.T) {
 	if _, err := (Target{Shift, 1}).Apply(nil, Log{HighWatermark: 5}); !errors.Is(err, ErrNoCommit) {
 		t.Errorf("got %v, want ErrNoCommit", err)
