@@ -7,35 +7,38 @@ import (
 	"time"
 
 	"millrace/internal/escape"
+	"millrace/meta/cluster"
 	"millrace/node"
 )
 
 // clientTraffic is a reading of this node's clients.
-type clientTraffic struct {
-	clients []node.ClientReading
-	seconds float64 // Since the reading before, or 0 if there is none to compare with.
-}
+type clientTraffic []clientRates
 
 func (v *view) clientTraffic() clientTraffic {
-	return v.clientBoard.look(func(before []clientTraffic, since float64) []clientTraffic {
-		if len(before) == 0 {
-			return []clientTraffic{{clients: v.Clients.Read(nil)}}
+	return v.clientBoard.look(func(before []clientRates, since float64) (all []clientRates) {
+		type name struct{ user, id string }
+		var earlier []node.ClientReading
+		averages := map[name]*clientRates{}
+		for i := range before {
+			earlier = append(earlier, before[i].ClientReading)
+			if c := &before[i]; c.averaged {
+				averages[name{c.User, c.ID}] = c
+			}
 		}
-		return []clientTraffic{{v.Clients.Read(before[0].clients), since}}
-	})[0]
-}
 
-// rate converts a recent count to a rate, or to nil.
-func (t clientTraffic) rate(recent int64) *float64 {
-	if t.seconds == 0 {
-		return nil
-	}
-	return rate(recent, 0, t.seconds)
-}
-
-// throttled reports whether a quota has held a client back since the reading before.
-func (t clientTraffic) throttled(c *node.ClientReading) bool {
-	return t.seconds > 0 && slices.Max(c.Recent.Throttled[:]) > 0
+		window := min(time.Duration(v.Config.QuotaWindows.Number)*v.Config.QuotaWindows.Length, quotaWindowMax)
+		for _, r := range v.Clients.Read(earlier) {
+			c := newClientRates(r, since)
+			if average := averages[name{c.User, c.ID}]; c.throttled || average != nil {
+				for key := range c.limits {
+					_, c.limits[key] = v.Quotas.Rule(cluster.QuotaKey(key), c.User, c.ID)
+				}
+				c.average(average, window)
+			}
+			all = append(all, c)
+		}
+		return all
+	})
 }
 
 // ClientRow is a client id in /api/clients. Rates are nil until they are known.
@@ -52,35 +55,36 @@ type ClientRow struct {
 	// Processing is the processing time of its requests per second. Requests overlap, so it can exceed the number of CPUs.
 	Processing *float64 `json:"processing_seconds_per_second"`
 	Throttled  bool     `json:"throttled,omitempty"`
+	// Preliminary is set while a throttled client has been watched too briefly to average its bursts.
+	Preliminary bool `json:"preliminary,omitempty"`
 }
 
 // rows sums Kafka's clients by id, in that order.
 func (t clientTraffic) rows() []ClientRow {
 	byID := map[string]ClientRow{}
-	for _, c := range t.clients {
+	for _, c := range t {
 		if c.ID == node.MQTTClients && c.Address == "" {
 			continue
 		}
 		row, known := byID[c.ID]
 		if !known {
-			row = ClientRow{ID: escape.ID(c.ID), RequestRate: t.rate(0), ProducedRate: t.rate(0), FetchedRate: t.rate(0), Processing: t.rate(0)}
+			row = ClientRow{ID: escape.ID(c.ID), RequestRate: c.rate(0), ProducedRate: c.rate(0), FetchedRate: c.rate(0), Processing: c.rate(0)}
 		}
 
 		row.Address = c.Address
-		row.Throttled = row.Throttled || t.throttled(&c)
+		row.Throttled = row.Throttled || c.throttled
+		row.Preliminary = row.Preliminary || c.preliminary
 		row.Connections += c.Connections
 		row.Requests += c.Total.Requests
-		row.RequestRate = sum(row.RequestRate, t.rate(c.Recent.Requests))
-		for _, calls := range c.APIs.Calls {
-			if row.Processing != nil {
-				*row.Processing += time.Duration(calls.Nanos).Seconds() / t.seconds
-			}
+		row.RequestRate = sum(row.RequestRate, c.rate(c.Recent.Requests))
+		if row.Processing != nil {
+			*row.Processing += c.processing.Seconds() / c.seconds
 		}
 		for _, f := range c.Flows {
 			row.Produced += f.Total.Produced
 			row.Fetched += f.Total.Fetched
-			row.ProducedRate = sum(row.ProducedRate, t.rate(f.Recent.Produced))
-			row.FetchedRate = sum(row.FetchedRate, t.rate(f.Recent.Fetched))
+			row.ProducedRate = sum(row.ProducedRate, c.rate(f.Recent.Produced))
+			row.FetchedRate = sum(row.FetchedRate, c.rate(f.Recent.Fetched))
 		}
 		byID[c.ID] = row
 	}

@@ -43,7 +43,8 @@ type TrafficRow struct {
 	ProducedRate *float64 `json:"produced_bytes_per_second"`
 	StoredRate   *float64 `json:"stored_bytes_per_second"`
 	FetchedRate  *float64 `json:"fetched_bytes_per_second"`
-	Throttled    bool     `json:"throttled,omitempty"` // A quota holds back one of the row's clients.
+	Throttled    bool     `json:"throttled,omitempty"`   // A quota holds back one of the row's clients.
+	Preliminary  bool     `json:"preliminary,omitempty"` // As in ClientRow.
 }
 
 // Traffic is the response of /api/traffic.
@@ -69,7 +70,8 @@ func (s trafficSums) add(key TrafficKey, r *TrafficRow) {
 	}
 	o := s[key]
 	s[key] = TrafficRow{key, o.Produced + r.Produced, o.Stored + r.Stored, o.Fetched + r.Fetched,
-		plus(o.ProducedRate, r.ProducedRate), plus(o.StoredRate, r.StoredRate), plus(o.FetchedRate, r.FetchedRate), o.Throttled || r.Throttled}
+		plus(o.ProducedRate, r.ProducedRate), plus(o.StoredRate, r.StoredRate), plus(o.FetchedRate, r.FetchedRate),
+		o.Throttled || r.Throttled, o.Preliminary || r.Preliminary}
 }
 
 func busierFirst(a, b *TrafficRow) int {
@@ -80,9 +82,9 @@ func busierFirst(a, b *TrafficRow) int {
 func (r *TrafficRow) name() string { return r.User + " " + r.Client + " " + r.Topic }
 
 func (v *view) ownTraffic(q trafficQuery) []TrafficRow {
-	traffic, image := v.clientTraffic(), v.Image()
+	image := v.Image()
 	sums := trafficSums{}
-	for _, c := range traffic.clients {
+	for _, c := range v.clientTraffic() {
 		key := TrafficKey{User: escape.ID(c.User), Client: escape.ID(c.ID)}
 		for _, f := range c.Flows {
 			if f.Total.Produced+f.Total.Fetched == 0 {
@@ -90,10 +92,10 @@ func (v *view) ownTraffic(q trafficQuery) []TrafficRow {
 			}
 			key.Topic = flowTopic(image, f.Topic)
 			sums.add(key.only(q.By), &TrafficRow{
-				Produced: f.Total.Produced, ProducedRate: traffic.rate(f.Recent.Produced),
-				Stored: f.Total.Stored, StoredRate: traffic.rate(f.Recent.Stored),
-				Fetched: f.Total.Fetched, FetchedRate: traffic.rate(f.Recent.Fetched),
-				Throttled: traffic.throttled(&c),
+				Produced: f.Total.Produced, ProducedRate: c.rate(f.Recent.Produced),
+				Stored: f.Total.Stored, StoredRate: c.rate(f.Recent.Stored),
+				Fetched: f.Total.Fetched, FetchedRate: c.rate(f.Recent.Fetched),
+				Throttled: c.throttled, Preliminary: c.preliminary,
 			})
 		}
 	}

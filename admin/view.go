@@ -54,7 +54,7 @@ type view struct {
 	clusterBoard board[clusterState]
 	topicBoard   board[TopicRow]
 	groupBoard   board[GroupRow]
-	clientBoard  board[clientTraffic]
+	clientBoard  board[clientRates]
 	mqttBoard    board[MQTTState]
 	windows      windows
 
