@@ -1,32 +1,40 @@
 // The admin page's notice that what it shows is old, with the way to the other nodes.
 
 /** @typedef {{node_id: number, host: string, url: string}} OtherPage */
+/** @typedef {{disconnected: boolean, nodes_up: number[]}} Session */
 
 const oldMs = 6000; // Three looks have failed to come by then.
 const pagesMs = 20000; // How often the other nodes are looked up. That must happen while this one still answers.
 
-/** @type {(kit: import("./topic.js").Kit) => {confirm: (disconnected: boolean) => void, show: (paused: boolean) => void, hide: () => void}} */
+/** @type {(kit: import("./topic.js").Kit) => {confirm: (session?: Session) => void, show: (paused: boolean) => void, hide: () => void}} */
 export function ageNotice(kit) {
   const { h } = kit, notice = /** @type {HTMLElement} */ (document.getElementById("old"));
   /** @type {Map<number, OtherPage>} */
   const pages = new Map();
   let confirmedAt = Date.now(), pagesAt = 0, cutOff = false;
+  /** @type {number[]} */
+  let up = [];
 
   /** @param {OtherPage} p */
   const offer = (p) => p.url ? h("a", { href: p.url + "/" + location.hash }, "node " + p.node_id) : `node ${p.node_id} (on its host ${p.host})`;
 
   /** @type {(reason: string, offers: boolean) => void} */
   function say(reason, offers) {
-    const others = offers ? [...pages.values()].flatMap((p, i) => [i ? ", " : " Try ", offer(p)]) : [];
+    // A node without the cluster does not learn which others go down, and their loss may be the very cause.
+    const lead = cutOff ? " The others may be down; if not, they know more: " : " Try ";
+    const others = offers ? up.flatMap((id) => pages.get(id) ?? []).flatMap((p, i) => [i ? ", " : lead, offer(p)]) : [];
     kit.setChildren(notice, reason ? [reason, ...others, others.length ? "." : ""] : []);
     document.body.classList.toggle("old", reason !== "");
   }
 
   return {
     /** Notes that the view is up to date, as far as this node knows. */
-    confirm(disconnected) {
+    confirm(session) {
       confirmedAt = Date.now();
-      cutOff = disconnected;
+      if (!session) return;
+      if (session.nodes_up.some((id) => !up.includes(id))) pagesAt = 0;
+      cutOff = session.disconnected;
+      up = session.nodes_up;
       if (cutOff || confirmedAt - pagesAt < pagesMs) return;
       pagesAt = confirmedAt;
       kit.ask("pages").then(({ rows }) => rows.forEach((/** @type {OtherPage} */ p) => pages.set(p.node_id, p)), () => { pagesAt = 0; });

@@ -10,9 +10,9 @@ import { nodeView, overviewView } from "./overview.js";
 import { quotasView } from "./quotas.js";
 import { resetForm } from "./reset.js";
 import { showLogin, showSession } from "./session.js";
-import { newTopicForm, topicView } from "./topic.js";
+import { newTopicForm, spaceColumns, topicView } from "./topic.js";
 import { mirrorView } from "./mirror.js";
-import { throttleColumn, trafficView } from "./traffic.js";
+import { onceSettled, throttleColumn, throttleNote, trafficView } from "./traffic.js";
 import { transactionsView } from "./transactions.js";
 import { sentence, span, time, withNumberHint } from "./units.js";
 
@@ -355,9 +355,9 @@ const clientColumns = [
   { title: "Client id", text: (c) => visible(c.id) || "(none)", sort: "id", ascending: true },
   { title: "Address", text: (c) => c.address }, throttleColumn,
   { title: "Connections", number: true, text: (c) => whole(c.connections) },
-  { title: "Requests", number: true, text: (c) => perSecond(count)(c.requests_per_second), sort: "requests" },
-  { title: "Produced", number: true, text: (c) => perSecond(bytes)(c.produced_bytes_per_second), sort: "rate" },
-  { title: "Fetched", number: true, text: (c) => perSecond(bytes)(c.fetched_bytes_per_second) },
+  { title: "Requests", number: true, text: (c) => onceSettled(c, perSecond(count)(c.requests_per_second)), sort: "requests" },
+  { title: "Produced", number: true, text: (c) => onceSettled(c, perSecond(bytes)(c.produced_bytes_per_second)), sort: "rate" },
+  { title: "Fetched", number: true, text: (c) => onceSettled(c, perSecond(bytes)(c.fetched_bytes_per_second)) },
 ];
 
 const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh, here, field, Refused, say: (text) => say(text),
@@ -388,7 +388,8 @@ function listView(name, title, columns, key, orders, total = allowed) {
 }
 
 function topicsView(given) {
-  const list = listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "disk", "offsets", "condition"])(given);
+  const columns = [...topicColumns, ...spaceColumns(kit)];
+  const list = listView("topics", "Topics", columns, (t) => t.id, columns.flatMap((c) => c.sort ?? []))(given);
   const form = newTopicForm(kit);
   return {
     title: list.title,
@@ -403,7 +404,7 @@ function topicsView(given) {
 function clientsView(given) {
   const list = listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"], whole)(given), node = h("span");
   const scope = h("p", { class: "soft" }, "These figures cover only the connections to ", node, ". ",
-    h("a", { href: go("traffic", { by: "client" }) }, "Traffic"), " covers the whole cluster.");
+    h("a", { href: go("traffic", { by: "client" }) }, "Traffic"), " covers the whole cluster. ", throttleNote);
   return {
     title: list.title,
     elements: [scope, ...list.elements],
@@ -539,13 +540,13 @@ async function refresh() {
   try {
     showSession(session = await ask("session")); // Rights can change at any time, and some views ask nothing else.
     await shown.update();
-    age.confirm(session.disconnected);
+    age.confirm(session);
     $("main").classList.remove("forbidden");
     if (view === shown && view.failed) { view.failed = false; say(""); }
   } catch (e) {
     // What a view has shown of a thing that is now forbidden or gone must not stay.
     const isFinal = e.status === 403 || e.status === 404;
-    if (isFinal) age.confirm(session?.disconnected);
+    if (isFinal) age.confirm(session);
     if (view === shown && isFinal) $("main").classList.add("forbidden");
     if (view === shown) { shown.failed = true; say(e.message); }
   } finally {

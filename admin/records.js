@@ -1,7 +1,7 @@
 // The admin page's view of a topic's records, and its form for producing one. Values become text nodes only.
 
 import { contentsOf, exportButtons, isCut, sameRecord, searchExport, unreadText } from "./export.js";
-import { localTime } from "./units.js";
+import { placeField } from "./place.js";
 
 /**
  * @typedef {{schema_id: number, format?: string, json?: string, cut?: boolean, error?: string}} Decoded
@@ -50,21 +50,6 @@ export function selectFirstField(form) {
   const first = form.querySelector("input");
   first?.focus();
   first?.select();
-}
-
-/**
- * Adapts an input to a kind of position: a time, none (hidden), or a number. Returns a function that reads its value.
- * @param {HTMLInputElement} at
- * @param {string} kind
- */
-export function placeInput(at, kind) {
-  const type = kind === "time" ? "datetime-local" : "number";
-  if (at.type !== type) Object.assign(at, { value: "", type });
-  Object.assign(at, { step: kind === "time" ? "0.001" : "1", required: kind !== "" });
-  const label = /** @type {HTMLElement} */ (at.parentElement), title = /** @type {Text} */ (label.firstChild);
-  label.hidden = kind === "";
-  title.data = title.data.split(",")[0] + (kind === "time" ? ", in the zone " + Intl.DateTimeFormat().resolvedOptions().timeZone : "");
-  return () => kind === "" ? "" : kind === "time" ? String(new Date(at.value).getTime()) : at.value;
 }
 
 /**
@@ -150,6 +135,12 @@ const originOf = ({ h }, r) => h("p", { class: "soft origin" },
   (r.control ? ", control record" : r.transaction ? ", transaction " + r.transaction : "") +
   (r.headers_left ? `, ${r.headers_left} more headers` : ""));
 
+/** @type {(kit: Kit, r: Stored) => HTMLElement} where the line is too short, the zone goes to the next */
+function timeOf({ h, time }, r) {
+  const text = time(r.timestamp), last = text.lastIndexOf(" ");
+  return h("span", { class: "soft when" }, h("span", {}, text.slice(0, last)), " ", h("span", {}, text.slice(last + 1)));
+}
+
 /** @type {(kit: Kit, source: {topic: string}, r: Stored) => HTMLElement} source has the topic, its id and its formats */
 function recordElement(kit, source, r) {
   const { h } = kit, body = h("div");
@@ -175,7 +166,7 @@ function recordElement(kit, source, r) {
   }
   return h("details", { ontoggle: opened },
     h("summary", {}, h("span", {}, String(r.partition)), h("span", {}, kit.whole(r.offset)),
-      h("span", { class: "soft" }, kit.time(r.timestamp)), ...shortRecord(kit, r)), body);
+      timeOf(kit, r), ...shortRecord(kit, r)), body);
 }
 
 /**
@@ -242,7 +233,8 @@ function describe(kit, { query, found, scanned, undecoded, busy }, look) {
 /** @type {(kit: Kit, given: URLSearchParams) => {fields: HTMLElement[], query: () => Record<string, string>}} */
 function queryFields(kit, given) {
   const order = select(kit, "order", { newest: "newest first", oldest: "oldest first", tail: "live tail" });
-  const from = select(kit, "from", { "": "the first", time: "a time", offset: "an offset" }), at = input(kit, { id: "at", min: "0" });
+  const from = select(kit, "from", { "": "the first", time: "a time", offset: "an offset" });
+  const at = placeField(kit, "At", { id: "at", min: "0" });
   const partitions = input(kit, { id: "partition", placeholder: "all", size: "6",
     title: "Numbers and ranges, such as 0,2-5", value: given.get("partitions") ?? given.get("partition") ?? "" });
   const search = input(kit, { type: "search", id: "search", value: given.get("search") ?? "" });
@@ -253,7 +245,7 @@ function queryFields(kit, given) {
   const tombstones = select(kit, "tombstones", { "": "all", true: "tombstones" });
   tombstones.value = given.get("tombstones") === "true" ? "true" : "";
   const keys = select(kit, "key-format", keyFormats), values = select(kit, "value-format", valueFormats);
-  const fields = [kit.field("Order", order), kit.field("From", from), kit.field("At", at),
+  const fields = [kit.field("Order", order), kit.field("From", from), ...at.fields,
     kit.field("Partitions", partitions), kit.field("Search in keys, values, headers", search), kit.field("Where", where),
     kit.field("Letter case", ignoreCase), kit.field("Records", tombstones), kit.field("Key as", keys), kit.field("Value as", values)];
   for (const [e, name] of /** @type {const} */ ([[keys, "key_format"], [values, "value_format"]])) {
@@ -267,15 +259,15 @@ function queryFields(kit, given) {
   function fit() {
     if ((fields[1].hidden = order.value === "tail")) from.value = "";
     from.options[0].text = order.value === "newest" ? "the end" : "the start";
-    return placeInput(at, from.value);
+    at.fit(from.value);
   }
   order.onchange = from.onchange = fit;
   fit();
-  at.value = from.value === "time" ? localTime(new Date(Number(given.get("time")))).replace(" ", "T") : given.get("offset") ?? "";
+  at.set(given.get(from.value) ?? "");
   return {
     fields,
     query: () => ({
-      order: order.value, partitions: partitions.value, search: search.value, ...(from.value ? { [from.value]: fit()() } : {}),
+      order: order.value, partitions: partitions.value, search: search.value, ...(from.value ? { [from.value]: at.value() } : {}),
       where: where.value, ignore_case: (search.value || where.value) && ignoreCase.value,
       tombstones: tombstones.value, key_format: keys.value, value_format: values.value,
     }),

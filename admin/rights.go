@@ -148,6 +148,8 @@ type sessionInfo struct {
 	Mirror          bool   `json:"mirror"`       // Whether a mirror was started.
 	Restricted      bool   `json:"restricted"`   // ACLs may hide topics and groups from the user.
 	Disconnected    bool   `json:"disconnected"` // This node has lost the cluster, so its view may be out of date.
+
+	NodesUp []int32 `json:"nodes_up"` // The brokers that are not fenced, as far as this node knows.
 }
 
 func (v *view) session(p *parameters) (any, error) {
@@ -163,6 +165,12 @@ func (v *view) session(p *parameters) (any, error) {
 		Mirror:          v.Image().Mirror != nil,
 		Restricted:      p.session.Restricted(),
 		Disconnected:    v.Disconnected() != nil,
+		NodesUp:         []int32{},
+	}
+	for _, b := range v.Image().Brokers() {
+		if !b.Fenced {
+			out.NodesUp = append(out.NodesUp, b.NodeID)
+		}
 	}
 	if p.session != nil {
 		out.User = p.session.User()

@@ -11,7 +11,7 @@ import { compressionAtRest, explainer, fromUnits, inWords, numberAmbiguity, unit
 /**
  * @typedef {import("./cluster.js").Partition} Partition
  * @typedef {{disk_bytes: number, preallocated_bytes: number, pending_bytes?: number, store_bytes: number, replicas: number, ratio: number,
- *   replicas_missing?: number, daily: boolean, intake_bytes_per_day: number, outlook: string}} Space
+ *   replicas_missing?: number, daily: boolean, intake_bytes_per_day: number, outlook: string, trend: string, level_bytes?: number}} Space
  * @typedef {{id: string, created: number, partitions: number, rows: Partition[], denied?: string[], space?: Space}} Topic
  * @typedef {{elements: HTMLElement[], update: (topic: Topic) => Promise<void>, start?: () => void,
  *   page?: () => {from: number, limit: number}}} Tab page names the partitions that update needs
@@ -34,6 +34,19 @@ const spaceInWords = ({ bytes, whole }, s) =>
   (s.pending_bytes ? `${bytes(s.pending_bytes)} have yet to be compressed at rest. ` : "") +
   (s.store_bytes ? `The object store has ${bytes(s.store_bytes)}. ` : "") +
   (s.daily && s.intake_bytes_per_day ? `New records take ${bytes(s.intake_bytes_per_day)} a day. ` : "") + `Forecast: ${s.outlook}.`;
+
+/** @type {(kit: Kit) => (import("./cluster.js").Column<Topic> & {sort: string})[]} for the list of topics */
+export function spaceColumns({ bytes }) {
+  /** @param {Topic} topic */
+  function level({ space }) {
+    if (space?.trend === "levels") return (space.replicas_missing ? "≥ " : "") + bytes(space.level_bytes ?? 0);
+    return space?.trend === "grows" ? "never" : "–";
+  }
+  return [
+    { title: "Ratio at rest", number: true, text: (t) => compressionAtRest(t.space?.ratio ?? 1) || "–", sort: "ratio" },
+    { title: "Replicas level off at", number: true, text: level, sort: "level" },
+  ];
+}
 
 // Two responses give a rate if they are this far apart. Nearer ones are mostly noise, and after a pause a rate is not current.
 const rateSecondsMin = 1, rateSecondsMax = 30;

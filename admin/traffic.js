@@ -3,7 +3,7 @@
 /**
  * @typedef {{user: string, client: string, topic: string, stored_bytes: number, fetched_bytes: number,
  *   produced_bytes_per_second: ?number, stored_bytes_per_second: ?number, fetched_bytes_per_second: ?number,
- *   throttled?: boolean}} Flow
+ *   throttled?: boolean, preliminary?: boolean}} Flow
  * @typedef {{user: string, client: string, address: string, api: string, version: number, refused: boolean, requests: number,
  *   last: string}} OldClient
  * @typedef {import("./overview.js").Kit} Kit
@@ -16,6 +16,11 @@ const orders = [["rate", "stored and fetched"], ["stored", "stored"], ["fetched"
 
 /** @type {import("./cluster.js").Column<{throttled?: boolean}>} */
 export const throttleColumn = { title: "Quota", text: (row) => row.throttled ? "throttled" : "–", alarm: (row) => row.throttled === true };
+
+/** @type {(row: {preliminary?: boolean}, rate: string) => string} withholds a rate that would show a burst, or the pause after one */
+export const onceSettled = (row, rate) => row.preliminary ? "measuring" : rate;
+
+export const throttleNote = "A quota lets bursts through, so the rates of a throttled client are averages of up to a few minutes.";
 
 /** @type {(kit: Kit, given: URLSearchParams) => {title: string, elements: HTMLElement[], update: () => Promise<void>}} */
 export function trafficView(kit, given) {
@@ -31,9 +36,9 @@ export function trafficView(kit, given) {
   ];
   /** @type {Column[]} */
   const figures = [
-    { title: "Produced", number: true, text: (f) => rate(f.produced_bytes_per_second) },
-    { title: "Stored", number: true, text: (f) => rate(f.stored_bytes_per_second) },
-    { title: "Fetched", number: true, text: (f) => rate(f.fetched_bytes_per_second) },
+    { title: "Produced", number: true, text: (f) => onceSettled(f, rate(f.produced_bytes_per_second)) },
+    { title: "Stored", number: true, text: (f) => onceSettled(f, rate(f.stored_bytes_per_second)) },
+    { title: "Fetched", number: true, text: (f) => onceSettled(f, rate(f.fetched_bytes_per_second)) },
     { title: "Stored in total", number: true, text: (f) => bytes(f.stored_bytes) },
     { title: "Fetched in total", number: true, text: (f) => bytes(f.fetched_bytes) },
   ];
@@ -60,7 +65,8 @@ export function trafficView(kit, given) {
     async update() {
       const l = await kit.ask("traffic", { by, sort, limit: 200 });
       kit.setText(left, `${kit.whole(l.rows.length)} of ${kit.whole(l.total)}. Stored is what each replica's disk gets. ` +
-        "Totals reset when a node restarts." + (l.nodes_missing.length ? ` No response from node ${l.nodes_missing.join(", ")}.` : ""));
+        `Totals reset when a node restarts. ${throttleNote}` +
+        (l.nodes_missing.length ? ` No response from node ${l.nodes_missing.join(", ")}.` : ""));
       rows.update(l.rows, "Nobody has written or read records yet.");
       old.update((await kit.ask("old-clients", { limit: 200 })).rows, "No client has used a request version that Kafka 4 lacks.");
     },

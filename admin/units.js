@@ -16,12 +16,17 @@ const padded = (n, digits = 2) => String(n).padStart(digits, "0");
 export const localTime = (d) => `${d.getFullYear()}-${padded(d.getMonth() + 1)}-${padded(d.getDate())} ` +
   `${padded(d.getHours())}:${padded(d.getMinutes())}:${padded(d.getSeconds())}.${padded(d.getMilliseconds(), 3)}`;
 
+/** @type {(d: Date) => string} the browser's zone at a time, as in UTC+02:00 */
+export function zone(d) {
+  const east = -d.getTimezoneOffset(), minutes = Math.round(Math.abs(east));
+  return east ? `UTC${east > 0 ? "+" : "-"}${padded(Math.floor(minutes / 60))}:${padded(minutes % 60)}` : "UTC";
+}
+
 /** @type {(when: number | string, precise?: boolean) => string} a time with its zone, and if precise with its milliseconds */
 export function time(when, precise = true) {
-  const d = new Date(when), east = -d.getTimezoneOffset(), minutes = Math.round(Math.abs(east));
-  if (isNaN(east)) return when + " ms";
-  const offset = east ? `${east > 0 ? "+" : "-"}${padded(Math.floor(minutes / 60))}:${padded(minutes % 60)}` : "";
-  return `${localTime(d).slice(0, precise ? undefined : -4)} UTC${offset}`;
+  const d = new Date(when);
+  if (isNaN(d.getTime())) return when + " ms";
+  return `${localTime(d).slice(0, precise ? undefined : -4)} ${zone(d)}`;
 }
 
 /** @type {(seconds: number) => string} */
