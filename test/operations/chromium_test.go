@@ -163,8 +163,7 @@ func (c *chromium) eval(expression string) string {
 	return text
 }
 
-// show sets the window size and the colour scheme, and opens a URL.
-func (c *chromium) show(url string, width, height int, scheme string) {
+func (c *chromium) resize(width, height int) {
 	c.t.Helper()
 	c.call("Emulation.setDeviceMetricsOverride", map[string]any{
 		"width":             width,
@@ -172,6 +171,12 @@ func (c *chromium) show(url string, width, height int, scheme string) {
 		"deviceScaleFactor": 1,
 		"mobile":            width < 600,
 	})
+}
+
+// show sets the window size and the colour scheme, and opens a URL.
+func (c *chromium) show(url string, width, height int, scheme string) {
+	c.t.Helper()
+	c.resize(width, height)
 	c.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": scheme}}})
 	c.call("Page.navigate", map[string]any{"url": url})
 }
@@ -241,6 +246,16 @@ func (c *chromium) fill(label, text string) {
 	c.eval("document.activeElement.select()")
 	c.press("Backspace", "Backspace", 8, "")
 	c.call("Input.insertText", map[string]any{"text": text})
+}
+
+// choose sets the value of a field that takes no typed text, such as a list or a time.
+func (c *chromium) choose(id, value string) {
+	c.t.Helper()
+	c.await("the field "+id, fmt.Sprintf("document.getElementById(%q)?.checkVisibility()", id))
+	c.eval(fmt.Sprintf(`((e) => {
+		e.value = %q;
+		for (const kind of ['input', 'change']) e.dispatchEvent(new Event(kind, {bubbles: true}));
+	})(document.getElementById(%q))`, value, id))
 }
 
 // activate presses Enter on the button, link or summary with a label.

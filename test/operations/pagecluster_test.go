@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"millrace/perf/diagnosis"
 	bt "millrace/test/brokertest"
@@ -72,6 +74,51 @@ func TestPageSaysThatItsDataIsOld(t *testing.T) {
 	if !slices.ContainsFunc(c.Nodes[1:], func(n *bt.Node) bool { return link == "http://"+n.AdminAddr+"/#/diagnosis?seconds=2" }) {
 		t.Errorf("the link is %s", link)
 	}
+}
+
+func TestPageOffersNoNodeThatItKnowsToBeDown(t *testing.T) {
+	browser, c := startChromium(t), bt.StartCluster(t, 3)
+	browser.show("http://"+c.Node(2).AdminAddr+"/", 1280, 900, "light")
+	browser.sees("All nodes are healthy")
+	browser.await("the other pages", "performance.getEntriesByType('resource').some((e) => e.name.endsWith('/api/pages'))")
+	c.Node(3).Kill(t)
+	browser.sees("Node 3 is down")
+
+	c.Node(2).Pause(t)
+	browser.sees("This data is old")
+	bt.Want(t, "the offer", browser.eval("old.innerText.split('since.')[1]"), " Try node 1.")
+	c.Node(2).Resume(t)
+	browser.await("the notice to go", "old.textContent === ''")
+
+	// Without a quorum, nobody fences node 1.
+	c.Node(1).Kill(t)
+	browser.sees(`lost contact with the cluster\. The others may be down; if not, they know more: node 1\.`)
+}
+
+func TestPageAveragesTheRateOfAThrottledClient(t *testing.T) {
+	browser := startChromium(t)
+	b := startWithPage(t, map[string]string{"millrace.admin.write": "true", "quota.window.num": "6"})
+	topic, c := b.CreateTopic(t, "t", 1, nil), bt.Dial(t, b.Addr)
+	wantPost(t, b, "/api/quotas", `{"entity":{"client-id":null},"set":{"producer_byte_rate":100000}}`, 200, "")
+	browser.show("http://"+b.AdminAddr+"/#/traffic", 1280, 900, "light")
+
+	// The page notes every rate that it shows, since the broker keeps this goroutine waiting.
+	browser.sees("Nobody has written")
+	browser.eval(`window.shown = [], setInterval(() => shown.push(document.querySelector('[data-label=Produced]')?.innerText), 500)`)
+	for start := time.Now(); time.Since(start) < 30*time.Second; {
+		c.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("x", 50_000)))
+	}
+	shown := slices.Compact(strings.Split(strings.TrimLeft(browser.eval("shown"), ",–"), ","))
+	t.Log(shown)
+	if len(shown) < 3 || shown[0] != "measuring" {
+		t.Fatalf("the page has shown %q", shown)
+	}
+	for _, text := range shown[1:] {
+		if kB, _ := strconv.ParseFloat(strings.TrimSuffix(text, " kB/s"), 64); kB < 60 || kB > 170 {
+			t.Errorf("the page has shown %s for a quota of 100 kB/s", text)
+		}
+	}
+	browser.wantNoFaults()
 }
 
 func TestPageMarksThrottledClients(t *testing.T) {

@@ -59,3 +59,32 @@ func TestPageRefusesAResetToRecordsThatHaveGoneSinceItsPreview(t *testing.T) {
 	bt.Want(t, "the offset", c.Committed("g", topic).Offset, 4)
 	browser.wantNoFaults(409)
 }
+
+func TestPageSaysWhereAResetLeavesTheLog(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	topic, c := b.CreateTopic(t, "t", 2, nil), bt.Dial(t, b.Addr)
+	c.MustProduce(topic, 0, bt.Numbered(0, 10))
+	c.MustProduce(topic, 1, bt.Numbered(0, 100))
+	wantPost(t, b, "/api/group/reset", `{"id":"g","topic":"t","offsets":{"0":5,"1":5}}`, 200, "")
+	awaitText(t, b, "/api/groups", `"g"`)
+
+	browser.show("http://"+b.AdminAddr+"/#/group?id=g", 1280, 900, "light")
+	browser.fill("Reset offsets in topic", "t")
+	browser.fill("Partitions", "all")
+	f := func(to, value, told, notes string) {
+		t.Helper()
+		browser.choose("reset-to", to)
+		browser.choose("reset-at", value)
+		browser.activate("Preview")
+		browser.sees("Nothing has changed yet")
+		bt.Want(t, "the summary", browser.eval("document.getElementById('reset-told').innerText"), "Nothing has changed yet."+told)
+		bt.Want(t, "the notes", browser.eval("[...document.querySelectorAll('[data-label=Note]')].map((e) => e.innerText).join('|')"), notes)
+		browser.wantFit("the preview")
+	}
+	const outside, late = " What you asked for is outside of the log in ", "no record is that late, so this is the end of the log"
+	f("offset", "50", outside+"1 partition: see Note.", "50 is outside of the log, 0 to 10|–")
+	f("offset", "10", "", "–|–")
+	f("shift", "-6", outside+"2 partitions: see Note.", "-1 is outside of the log, 0 to 10|-1 is outside of the log, 0 to 100")
+	f("time", "2200-01-01T00:00", outside+"2 partitions: see Note.", late+"|"+late)
+	browser.wantNoFaults()
+}

@@ -218,6 +218,67 @@ func TestPagePagesBackwardsAndNamesTheZone(t *testing.T) {
 	browser.wantNoFaults()
 }
 
+// In Berlin, 02:30 came twice on 27 October 2024, and not at all on 31 March.
+func TestPageTellsTheRepeatedHoursApart(t *testing.T) {
+	browser, b := startChromium(t), writableBroker(t)
+	const first, second = 1_729_989_000_000, 1_729_992_600_000
+	topic, c := b.CreateTopic(t, "t", 1, map[string]string{"retention.ms": "-1"}), bt.Dial(t, b.Addr)
+	c.MustProduce(topic, 0, bt.NewBatch(bt.Values(first, "summer")...))
+	c.MustProduce(topic, 0, bt.NewBatch(bt.Values(second, "winter")...))
+	browser.call("Emulation.setTimezoneOverride", map[string]any{"timezoneId": "Europe/Berlin"})
+	wantFrom := func(ms int64, records string) {
+		t.Helper()
+		browser.sees(records + "; no more records")
+		bt.Want(t, "the link's time", browser.eval("new URLSearchParams(location.hash).get('time')"), fmt.Sprint(ms))
+	}
+
+	browser.show(fmt.Sprint("http://", b.AdminAddr, "/#/records?topic=t&time=", second), 1280, 900, "light")
+	browser.sees("no more records")
+	wantFrom(second, "1 record")
+	browser.choose("at-which", "first, UTC+02:00")
+	browser.activate("Show")
+	wantFrom(first, "2 records")
+
+	browser.choose("at", "2024-03-31T02:30")
+	bt.Want(t, "the refusal", browser.eval("at.validationMessage"), "This time does not exist: the clocks skip it.")
+	browser.choose("at", "2024-10-27T03:00")
+	bt.Want(t, "a choice after the hour", browser.eval("main.innerText.includes('occurs twice')"), "false")
+	browser.activate("Show")
+	wantFrom(second+1_800_000, "0 records")
+
+	wantPost(t, b, "/api/group/reset", `{"id":"g","topic":"t","offsets":{"0":2}}`, 200, "")
+	awaitText(t, b, "/api/groups", `"g"`)
+	browser.eval("location.hash = '#/group?id=g'")
+	browser.fill("Reset offsets in topic", "t")
+	browser.fill("Partitions", "all")
+	browser.choose("reset-to", "time")
+	browser.choose("reset-at", "2024-10-27T02:30")
+	browser.choose("reset-at-which", "second, UTC+01:00")
+	browser.activate("Preview")
+	browser.sees(`Nothing has changed yet.*\n0\s+2\s+1\s`)
+	browser.wantNoFaults()
+}
+
+func TestPageShowsTheWholeTimeOfARecord(t *testing.T) {
+	browser, b := startChromium(t), startWithPage(t, nil)
+	topic := b.CreateTopic(t, "t", 1, map[string]string{"retention.ms": "-1"})
+	bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.NewBatch(bt.Values(1_700_000_000_000, "a", "b")...))
+	browser.call("Emulation.setTimezoneOverride", map[string]any{"timezoneId": "Asia/Kolkata"})
+	browser.show("http://"+b.AdminAddr+"/#/records?topic=t", 1280, 900, "light")
+	browser.sees(`UTC\+05:30`)
+	browser.eval("document.querySelector('.records summary').children[1].textContent = '12,345,678,901,234'")
+	for _, width := range []int{1280, 800, 390, 320} {
+		browser.resize(width, 900)
+		if dir := os.Getenv("MILLRACE_TEST_SHOTS"); dir != "" {
+			browser.shot(filepath.Join(dir, fmt.Sprint("times-", width, ".png")))
+		}
+		bt.Want(t, fmt.Sprint("what is cut off at a width of ", width), browser.eval(
+			"[...document.querySelectorAll('.records summary > *')].filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.innerText)"), "")
+		browser.wantFit("the records")
+	}
+	browser.wantNoFaults()
+}
+
 func TestPageProducesARecordOnce(t *testing.T) {
 	browser, b := startChromium(t), writableBroker(t)
 	topic, c := b.CreateTopic(t, "t", 1, nil), bt.Dial(t, b.Addr)
