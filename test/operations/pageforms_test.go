@@ -356,7 +356,7 @@ func TestPageResetsOnlyFromTheOffsetsThatItShows(t *testing.T) {
 	browser.eval("document.getElementById('reset-to').value = 'shift', reset.dispatchEvent(new Event('input'))")
 	browser.fill("Value", "1")
 	browser.eval("reset.scrollIntoView({block: 'end'})")
-	preview(`\n0\s+1\s+2\s+\+1\s+8\n2\s`)
+	preview(`\n0\s+1\s+2\s+\+1\s+8\s+–\n2\s`)
 	browser.await("the preview to be on the screen",
 		"document.querySelector('[aria-label=Preview]').getBoundingClientRect().bottom <= innerHeight + 1")
 
