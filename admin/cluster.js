@@ -22,8 +22,8 @@
 /**
  * @template Row
  * @typedef {{title: string, number?: boolean, text: (row: Row) => string, link?: (row: Row) => string,
- *   alarm?: (row: Row) => boolean} |
- *   {title: string, cell: (row: Row) => {element: HTMLElement, update: (row: Row) => void}}} Column
+ *   alarm?: (row: Row) => boolean, sort?: string} |
+ *   {title: string, sort?: string, cell: (row: Row) => {element: HTMLElement, update: (row: Row) => void}}} Column
  */
 
 /**

@@ -35,7 +35,7 @@ const spaceInWords = ({ bytes, whole }, s) =>
   (s.store_bytes ? `The object store has ${bytes(s.store_bytes)}. ` : "") +
   (s.daily && s.intake_bytes_per_day ? `New records take ${bytes(s.intake_bytes_per_day)} a day. ` : "") + `Forecast: ${s.outlook}.`;
 
-/** @type {(kit: Kit) => (import("./cluster.js").Column<Topic> & {sort: string})[]} for the list of topics */
+/** @type {(kit: Kit) => import("./cluster.js").Column<Topic>[]} for the list of topics */
 export function spaceColumns({ bytes }) {
   /** @param {Topic} topic */
   function level({ space }) {
