@@ -44,7 +44,8 @@ func TestSizesAgreeWithDuAndWithTheStore(t *testing.T) {
 		t.Skip("this file system does not preallocate")
 	}
 	bt.Want(t, "three times the size in DescribeLogDirs", 3*r.localBytes(r.broker), young.DiskBytes)
-	r.awaitOutput([]string{"topic", "describe", r.topic.Name}, `all replicas take [\d.]+ MB of disk: 15\.\d MB of records, and .* preallocated`,
+	r.awaitOutput([]string{"topic", "describe", r.topic.Name},
+		`all replicas take [\d.]+ MB of disk: 15\.\d MB of records, and .* preallocated`,
 		`15\.\d MB are still too young for compression`, `MB in the object store for 5\.\d MB of records`)
 
 	follower := r.cluster.Node(3)
