@@ -14,7 +14,7 @@ import (
 var ErrNothingKept = errors.New("nothing of the segment is left to keep")
 
 // ErrNoRoom means that a job has reached its FreeMin.
-var ErrNoRoom = fmt.Errorf("%w: the disk is too full for the copy", ondisk.ErrStorage)
+var ErrNoRoom = fmt.Errorf("%w: there is no space left for the copy", ondisk.ErrStorage)
 
 // Unpatched returns the error of a job that has no patch for some damage.
 func Unpatched(damage *ondisk.Extent) error {
