@@ -208,16 +208,18 @@ func TestRefusedCommitsAreTrouble(t *testing.T) {
 	bt.Want(t, "commit", member.Commit(8, topic, 10, nil), bt.ErrNone)
 	awaitOutput(t, b, "current", "group", "describe", "billing")
 
-	for _, client := range []string{"flink", "adminclient-1"} {
-		outsider := b.NewMember(t, "billing")
-		outsider.Generation = -1
-		outsider.ClientID = &client
-		for range 4 {
+	outsider := b.NewMember(t, "billing")
+	outsider.Generation = -1
+	bt.Eventually(t, "the group is stuck", func() bool {
+		for _, client := range []string{"flink", "adminclient-1"} {
+			outsider.ClientID = &client
 			bt.Want(t, "commit", outsider.Commit(8, topic, 5, nil), bt.ErrUnknownMember)
 		}
-	}
+		_, metrics := b.AskAdmin(t, "GET", "/metrics")
+		return strings.Contains(metrics, `millrace_group_verdict{group="billing",verdict="stuck"}`)
+	})
 	awaitOutput(t, b, `billing .*STUCK`, "group", "list")
-	awaitOutput(t, b, `refuses the commits of client "flink" at 127[\d.]+, 4 so far.*group.id`, "group", "describe", "billing")
+	awaitOutput(t, b, `refuses the commits of client "flink" at 127[\d.]+, \d+ so far.*group.id`, "group", "describe", "billing")
 	awaitText(t, b, "/metrics", `\nmillrace_group_trouble{group="billing",partition="",topic="",verdict="stuck"} 1\n`)
 
 	bt.Want(t, "leave", member.Leave(), bt.ErrNone)

@@ -301,3 +301,13 @@ func TestResetsAreNoConsumer(t *testing.T) {
 		w.stays(10, NoMember)
 	}
 }
+
+func TestRefusedResetOfEachPartitionIsNoSecondProgram(t *testing.T) {
+	w := newWorld(t, 12, 10)
+	w.join(3, prompt)
+	w.calm(30)
+	w.Outsiders = Outsiders{Refused: len(w.logs), Client: Member{ClientID: "rdkafka"}}
+	w.step()
+	w.Outsiders = Outsiders{}
+	w.stays(10, Current)
+}

@@ -9,12 +9,13 @@ type Outsiders struct {
 	Client  Member // The sender of the last of those.
 }
 
-// refusalsMin is how many refused commits show a consumer at work. An operator's attempt to reset the group makes one.
+// refusalsMin is how many rounds with refused commits show a consumer at work. An attempt to reset the group makes them all at once.
 const refusalsMin = 3
 
 // refusals is a series of commits that were refused because the group has members.
 type refusals struct {
 	count  int
+	rounds int     // That have had some.
 	at     float64 // Of the last.
 	gap    float64 // The longest time between two of them.
 	client Member
@@ -34,6 +35,7 @@ func (g *group) observeRefusals(o *Outsiders, now float64) {
 	}
 	r := g.refusals
 	r.count += o.Refused
+	r.rounds++
 	r.gap = max(r.gap, now-r.at)
 	r.at = now
 	r.client = o.Client
@@ -42,7 +44,7 @@ func (g *group) observeRefusals(o *Outsiders, now float64) {
 // refusesCommits reports whether a consumer still tries in vain to commit.
 func (g *group) refusesCommits(now float64) bool {
 	r := g.refusals
-	return r != nil && r.count >= refusalsMin && now-r.at <= max(patience, 2.5*r.gap)
+	return r != nil && r.rounds >= refusalsMin && now-r.at <= max(patience, 2.5*r.gap)
 }
 
 func (r *refusals) explain() (summary, advice string) {
