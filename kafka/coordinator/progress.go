@@ -117,6 +117,7 @@ func (s *Service) runRound(ctx context.Context, h *progress.History) (bookmarks,
 			observe(id, nil)
 		}
 	}
+	s.watcher.change(func() { h.ObserveWholeTopics(room, topicOf) })
 
 	bookmarks, omitted = h.Size()
 	var questions []progress.Question

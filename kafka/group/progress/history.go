@@ -3,7 +3,6 @@ package progress
 import (
 	"bytes"
 	"cmp"
-	"maps"
 	"slices"
 
 	"millrace/engine/model"
@@ -107,8 +106,9 @@ func CompareIDs(a, b model.ShardID) int {
 type History struct {
 	groups     map[string]*group
 	partitions map[model.ShardID]*partition
-	whole      map[model.TopicID]*wholeTopic
-	asked      []*partition // In the order of the questions.
+	whole      map[model.TopicID]*wholeTopic // Of the last round.
+	wanted     map[model.TopicID]*wholeTopic // Of this one.
+	asked      []*partition                  // In the order of the questions.
 	round      uint32
 	now        float64
 
@@ -149,8 +149,8 @@ const (
 
 // NewHistory returns a history without groups.
 func NewHistory() *History {
-	return &History{groups: map[string]*group{}, partitions: map[model.ShardID]*partition{}, whole: map[model.TopicID]*wholeTopic{},
-		round: 1}
+	return &History{groups: map[string]*group{}, partitions: map[model.ShardID]*partition{}, round: 1,
+		whole: map[model.TopicID]*wholeTopic{}, wanted: map[model.TopicID]*wholeTopic{}}
 }
 
 // Size returns the number of bookmarks that this round has observed so far, and that of those for which it had no room.
@@ -237,7 +237,7 @@ func (h *History) Observe(o *Observation, bytesMax int, topicOf func(model.Shard
 
 	h.bytes += own + bookmarkBytes*len(g.bookmarks)
 	h.bookmarks += len(g.bookmarks)
-	h.observeWholeTopics(g, o, bytesMax, topicOf)
+	h.wantWholeTopics(g, o)
 }
 
 func (h *History) partition(id model.ShardID) *partition {
@@ -277,7 +277,6 @@ func (h *History) Questions() []Question {
 			delete(h.partitions, id)
 		}
 	}
-	maps.DeleteFunc(h.whole, func(_ model.TopicID, t *wholeTopic) bool { return t.round != h.round })
 
 	questions := make([]Question, len(h.asked))
 	for i, p := range h.asked {
@@ -292,6 +291,7 @@ func (h *History) Judge(now float64, answers []Answer) {
 		p.update(&answers[i], now)
 		p.Write = p.writeRate(now-rateSpan, now)
 	}
+	h.sumWholeTopics()
 
 	r := round{now: now, step: min(max(now-h.now, 0), stepMax)}
 	for _, g := range h.groups {

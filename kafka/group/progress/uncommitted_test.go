@@ -28,10 +28,14 @@ func TestStoppedGroupLagsWhereItHasNoOffset(t *testing.T) {
 	}
 }
 
-func TestLagIsUnknownWithoutRoomForThePartitionsThatLackOffsets(t *testing.T) {
+func TestPartitionsThatLackOffsetsGetOnlyTheRoomThatGroupsLeave(t *testing.T) {
 	h := NewHistory()
-	o := Observation{ID: "g", Commits: []Commit{{ID: idOf(0), Offset: 5}}, PartitionsOf: func(model.TopicID) int { return 1000 }}
-	h.Observe(&o, 10*partitionBytes, func(model.ShardID) string { return "t" })
+	topicOf := func(model.ShardID) string { return "t" }
+	o := Observation{Commits: []Commit{{ID: idOf(0), Offset: 5}}, PartitionsOf: func(model.TopicID) int { return 1000 }}
+	for _, o.ID = range []string{"first", "g"} {
+		h.Observe(&o, 10*partitionBytes, topicOf)
+	}
+	h.ObserveWholeTopics(10*partitionBytes, topicOf)
 	var answers []Answer
 	for _, q := range h.Questions() {
 		answers = append(answers, Answer{Known: true, Start: 5, Stable: 5, End: 5, Findings: make([]Finding, len(q.Probes))})
@@ -40,5 +44,17 @@ func TestLagIsUnknownWithoutRoomForThePartitionsThatLackOffsets(t *testing.T) {
 
 	if r, ok := h.Report("g", false /* detailed */, func(string) bool { return true }); !ok || r.Lag != nil || len(answers) > 10 {
 		t.Errorf("after %d questions the report is %+v", len(answers), r)
+	}
+}
+
+func TestConsumerWithoutAMembershipCostsOnlyItsOwnPartitions(t *testing.T) {
+	w := newWorld(t, 3, 10)
+	w.PartitionsOf = func(model.TopicID) int { return len(w.logs) }
+	w.selfAssigned = true
+	w.join(1, prompt)
+	w.members[0].partitions = []int{1}
+	w.calm(30)
+	if r := w.report(); r.Verdict != Current || r.Uncommitted != nil || len(w.h.partitions) != 1 {
+		t.Errorf("in a history of %d partitions the report is %+v", len(w.h.partitions), r)
 	}
 }

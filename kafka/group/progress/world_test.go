@@ -184,6 +184,7 @@ func (w *world) step() {
 	}
 
 	w.h.Observe(&w.Observation, math.MaxInt, func(model.ShardID) string { return "t" })
+	w.h.ObserveWholeTopics(math.MaxInt, func(model.ShardID) string { return "t" })
 	var answers []Answer
 	for _, q := range w.h.Questions() {
 		answers = append(answers, w.answer(q))
