@@ -17,7 +17,7 @@ const (
 
 // stopped reports whether nothing reads for the group. It may lose records, but it is no part of the load.
 func (g *Group) stopped() bool {
-	return g.Members == 0 && (g.Verdict == "no_member" || g.Verdict == "skipped")
+	return g.Members == 0 && !g.Reads && (g.Verdict == "no_member" || g.Verdict == "skipped")
 }
 
 // troubledGroups reports the groups with consumers whose verdicts amount to one of the causes.

@@ -177,3 +177,14 @@ func TestGroupWithoutMembersLimitsNoLoad(t *testing.T) {
 		f("No records were written or read, so there was no load whose limit could be found.")
 	}
 }
+
+func TestSlowConsumerWithoutAMembershipLimitsTheLoad(t *testing.T) {
+	s := healthy()
+	s.Groups = []Group{group(SkippedRecords)}
+	s.Groups[0].Members = 0
+	s.Groups[0].Verdict = "skipped"
+	s.Groups[0].Reads = true
+	if r := Diagnose(s); len(r.Findings) != 1 || !r.Findings[0].Bottleneck {
+		t.Errorf("got %q with %+v", r.Summary, r.Findings)
+	}
+}
