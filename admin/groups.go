@@ -34,8 +34,8 @@ type GroupRow struct {
 	lag         int64
 	assigned    []groupOffset // The uncommitted partitions, with those whose end is not known.
 	uncommitted []groupOffset
-	neverRead   bool       // It has stopped, and Lag counts partitions in which it has no offset.
-	queues      []queueRow // Set for share groups.
+	neverRead   progress.Uncommitted // What the counts include of the partitions in which a stopped group has no offset.
+	queues      []queueRow           // Set for share groups.
 }
 
 // groupRows returns the groups that have members, and those that have committed most recently. Only these have verdicts and rates.
@@ -316,6 +316,7 @@ func (v *view) listOffsets(g *groupDetail, lags []coordinator.GroupLag) {
 
 	g.Offsets = len(offsets)
 	g.Uncommitted = len(uncommitted)
+	g.Unknown -= g.neverRead.Unknown // The verdict adds those again.
 	g.lag = 0
 	for _, o := range slices.Concat(offsets, uncommitted) {
 		g.lag += o.Lag
@@ -326,7 +327,7 @@ func (v *view) listOffsets(g *groupDetail, lags []coordinator.GroupLag) {
 // refreshEnds takes the end offsets from the leaders. This node's own can be older than a commit, and a consumer that keeps up would
 // seem to be past the end.
 func (v *view) refreshEnds(offsets []groupOffset) {
-	if !v.Clustered() || len(offsets) == 0 {
+	if len(offsets) == 0 || !v.Clustered() {
 		return
 	}
 	topics := map[string]bool{}

@@ -8,6 +8,7 @@ import (
 
 	"millrace/access/acl"
 	"millrace/engine/model"
+	"millrace/kafka/group/progress"
 )
 
 // readerRow is a group's progress in one topic.
@@ -41,7 +42,7 @@ func (v *view) topicGroups(p *parameters) (any, error) {
 			in.setSum(lags.Sum(groupID(&g), func(topic model.TopicID) bool { return topic == t.ID }))
 		}
 		offsets := in.Offsets + in.Unknown
-		if g.neverRead && offsets > 0 {
+		if g.neverRead != (progress.Uncommitted{}) && offsets > 0 {
 			in.addUncommitted(v.withoutOffset(groupID(&g), t, extents()))
 		} else {
 			in.addUncommitted(slices.DeleteFunc(slices.Clone(g.assigned), func(u groupOffset) bool { return u.Topic != t.Name }))

@@ -38,8 +38,9 @@ func (v *view) addVerdicts(rows []GroupRow, q coordinator.ReportsQuery) {
 // setVerdict must follow the count of the lag, to which it adds.
 func (g *GroupRow) setVerdict(r *progress.Report) {
 	g.Status, g.ReadRate, g.LagRate = r.Status, r.ReadRate, r.LagRate
-	g.neverRead = r.Uncommitted != nil && g.Members == 0
-	if g.neverRead { // Only the verdicts follow the partitions that have neither a member nor an offset.
+	g.neverRead = progress.Uncommitted{}
+	if r.Uncommitted != nil && g.Members == 0 { // Only the verdicts follow the partitions that have neither a member nor an offset.
+		g.neverRead = *r.Uncommitted
 		g.lag += r.Uncommitted.Lag
 		g.Uncommitted += r.Uncommitted.Partitions
 		g.Unknown += r.Uncommitted.Unknown
