@@ -68,7 +68,9 @@ func TestLevelIsThePeakAfterDaysOfRetention(t *testing.T) {
 		w := &logWriter{shard: shard, random: rand.New(rand.NewPCG(1, 2)), done: make(chan error, 1)}
 		shard.Store().SetSinks([]engine.Sink{w})
 
-		sizes := func() forecast.Topic { return n.Capacity.Survey(t.Context(), capacity.Detail{Topics: true}).Topics["t"] }
+		sizes := func() forecast.Topic {
+			return n.Capacity.Survey(t.Context(), capacity.Detail{Topics: true}).Topics["t"]
+		}
 		peakIn := func(span time.Duration) (peak int64) {
 			for range span / pause {
 				if err := w.write(150); err != nil {
