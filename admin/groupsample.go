@@ -23,6 +23,7 @@ func (v *view) groupSamples(c caller, seconds float64) (groups []diagnosis.Group
 		g := diagnosis.Group{ID: r.Group, Members: r.Members, Seconds: seconds, Bookmarks: []diagnosis.Bookmark{},
 			Verdict: string(r.Verdict), Finding: findingOf(&r), Summary: r.Summary, Advice: r.Advice}
 		g.Reads = r.ReadRate != nil && *r.ReadRate > 0
+		g.Refused = r.Cause == progress.Refused
 		for _, p := range r.Partitions {
 			g.Bookmarks = append(g.Bookmarks, bookmarkOf(&p, seconds))
 			g.Undecided = g.Undecided || (!r.Trouble && isUndecided(&p))

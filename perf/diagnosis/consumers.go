@@ -23,7 +23,7 @@ func (g *Group) stopped() bool {
 // troubledGroups reports the groups with consumers whose verdicts amount to one of the causes.
 func (a *analysis) troubledGroups(causes ...Cause) (found []Finding) {
 	for i, g := range a.sample.Groups {
-		if g.stopped() || !slices.Contains(causes, g.Finding) || (g.Finding != SkippedRecords && a.isHeld(&g)) {
+		if g.stopped() || g.Refused || !slices.Contains(causes, g.Finding) || (g.Finding != SkippedRecords && a.isHeld(&g)) {
 			continue
 		}
 
@@ -49,28 +49,35 @@ func (a *analysis) troubledGroups(causes ...Cause) (found []Finding) {
 	return found
 }
 
-// stoppedGroups reports the groups without consumers that have lost records, or are about to lose records or offsets.
-func (a *analysis) stoppedGroups() (found []Finding) {
+// endangeredGroups reports the groups whose trouble limits no load: those without consumers that have lost records, or are about to lose
+// records or offsets, and those in which a second program cannot commit.
+func (a *analysis) endangeredGroups() (found []Finding) {
 	for i, g := range a.sample.Groups {
-		if g.stopped() && g.Finding != "" {
-			found = append(found, Finding{
-				Cause: g.Finding, Nodes: []int32{}, severity: float64(-i), key: key{group: g.ID},
-				Subject:  fmt.Sprintf("group %q has no member, and its unread records are at stake", g.ID),
-				Text:     sentence("consumer group %q %s", g.ID, g.Summary),
-				Advice:   g.Advice,
-				Commands: command("group", "describe", g.ID),
-			})
+		if g.Finding == "" || !(g.stopped() || g.Refused) {
+			continue
 		}
+
+		f := Finding{
+			Cause: g.Finding, Nodes: []int32{}, severity: float64(-i), key: key{group: g.ID},
+			Subject:  fmt.Sprintf("group %q has no member, and its unread records are at stake", g.ID),
+			Text:     sentence("consumer group %q %s", g.ID, g.Summary),
+			Advice:   g.Advice,
+			Commands: command("group", "describe", g.ID),
+		}
+		if g.Refused {
+			f.Subject = fmt.Sprintf("a second program uses the id of group %q, and its commits are refused", g.ID)
+		}
+		found = append(found, f)
 	}
 	return found
 }
 
-// isStoppedGroup reports whether the finding is one of stoppedGroups.
-func (f Finding) isStoppedGroup() bool { return !f.Bottleneck && f.key.group != "" }
+// isEndangeredGroup reports whether the finding is one of endangeredGroups.
+func (f Finding) isEndangeredGroup() bool { return !f.Bottleneck && f.key.group != "" }
 
-// groupWarning returns a sentence, after a space, about the worst of the stoppedGroups. It is empty without any.
+// groupWarning returns a sentence, after a space, about the worst of the endangeredGroups. It is empty without any.
 func (a *analysis) groupWarning() string {
-	if i := slices.IndexFunc(a.Findings, Finding.isStoppedGroup); i >= 0 {
+	if i := slices.IndexFunc(a.Findings, Finding.isEndangeredGroup); i >= 0 {
 		return " " + sentence("%s.", a.Findings[i].Subject)
 	}
 	return ""

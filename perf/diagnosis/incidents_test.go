@@ -178,6 +178,17 @@ func TestGroupWithoutMembersLimitsNoLoad(t *testing.T) {
 	}
 }
 
+func TestRefusedCommitsLimitNoLoad(t *testing.T) {
+	s := healthy()
+	s.Groups = []Group{group(StuckPartition)}
+	s.Groups[0].Refused = true
+
+	const want = `No limit of this load was found. A second program uses the id of group "billing", and its commits are refused.`
+	if r := Diagnose(s); r.Summary != want || len(r.Findings) != 1 || r.Findings[0].Bottleneck {
+		t.Errorf("got %q with %+v", r.Summary, r.Findings)
+	}
+}
+
 func TestSlowConsumerWithoutAMembershipLimitsTheLoad(t *testing.T) {
 	s := healthy()
 	s.Groups = []Group{group(SkippedRecords)}

@@ -157,7 +157,7 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	// No client waits for these yet, but they matter more than any waste.
 	a.add(false, a.fillingDisks())
 	a.add(false, a.laggingCompression())
-	a.add(false, a.stoppedGroups())
+	a.add(false, a.endangeredGroups())
 
 	// A producer that waits for each record also sends tiny batches, and a linger would only slow it down.
 	a.add(false, floods)
@@ -244,7 +244,7 @@ func (a *analysis) summary() string {
 	busiest := fmt.Sprintf("The busiest measured resource is %s. The capacity of the network is not measured.", a.Busiest)
 	limited := len(a.Findings) > 0 && a.Findings[0].Bottleneck
 	warned := len(a.Findings) > 0 &&
-		(a.Findings[0].Cause == FillingDisk || a.Findings[0].Cause == CompressionBehind || a.Findings[0].isStoppedGroup())
+		(a.Findings[0].Cause == FillingDisk || a.Findings[0].Cause == CompressionBehind || a.Findings[0].isEndangeredGroup())
 	idle := !slices.ContainsFunc(a.measured, func(n *Node) bool { return len(n.Topics) > 0 })
 	var unreachable []int32
 	for _, n := range a.sample.Nodes {

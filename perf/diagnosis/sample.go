@@ -236,7 +236,8 @@ type Group struct {
 	Members   int        `json:"members"`
 	Seconds   float64    `json:"seconds"` // The length of the window.
 	Bookmarks []Bookmark `json:"positions"`
-	Reads     bool       `json:"reads,omitempty"` // Its offsets advance, which needs no member.
+	Reads     bool       `json:"reads,omitempty"`   // Its offsets advance, which needs no member.
+	Refused   bool       `json:"refused,omitempty"` // Its only trouble is a second program, whose commits are refused.
 
 	// The coordinator has judged the group, from a history that is longer than the window.
 	Verdict   string `json:"verdict"`
