@@ -340,7 +340,7 @@ const behindText = (s) => typeof s.behind_seconds !== "number" ? "–" : (s.behi
 const verdictColumns = [
   { title: "Verdict", text: verdictText, alarm: (s) => s.trouble === true, sort: "verdict" },
   { title: "Behind", number: true, text: behindText },
-  { title: "Unread records expire", number: true, text: (s) => s.expires_in_seconds === undefined ? "–" : "in " + span(s.expires_in_seconds), alarm: (s) => s.trouble === true && s.expires_in_seconds !== undefined },
+  { title: "Unread records expire", number: true, text: (s) => s.expires_in_seconds === undefined ? (s.verdict === "unknown" ? "unknown" : "–") : "in " + span(s.expires_in_seconds), alarm: (s) => s.trouble === true && s.expires_in_seconds !== undefined },
 ];
 const groupColumns = [
   { title: "Group", text: (g) => visible(g.id) || "(no name)", link: (g) => go("group", { id: g.id }), sort: "id", ascending: true },

@@ -95,12 +95,15 @@ func verdictCell(s *progress.Status) string {
 	return s.Verdict.Words()
 }
 
-// expiryCell is the time until retention deletes unread records, for a table.
+// expiryCell is the time until retention deletes unread records, for a table. Without a verdict, that has not been examined.
 func expiryCell(s *progress.Status) string {
-	if s.ExpiresInSeconds == nil {
-		return "-"
+	switch {
+	case s.ExpiresInSeconds != nil:
+		return progress.Span(*s.ExpiresInSeconds)
+	case s.Verdict == progress.Unknown:
+		return "unknown"
 	}
-	return progress.Span(*s.ExpiresInSeconds)
+	return "-"
 }
 
 // printVerdict explains a verdict that the table does not say enough about.

@@ -63,7 +63,7 @@ func tooShort(history float64) string {
 	if history >= day {
 		return ": a new rate or a compaction has not been seen for long enough"
 	}
-	return ": the history of " + units.FormatSeconds(history) + " is too short"
+	return ": the history of " + units.FormatSeconds(history) + " is too short, and up to a day is needed"
 }
 
 // Usage returns what the replicas take, as the object of a sentence.
