@@ -47,9 +47,11 @@ func (s *simulation) restoreAll(n *bt.Node) (end func()) {
 	heal := block(kernel.Drop, toClients...)
 	time.Sleep(time.Second)
 	b.take(order[2])
+	forgetLosses := s.census.Snapshot()
 	time.Sleep(rand.N(time.Second))
 	reboot := rand.IntN(2) == 0
 	b.restore(reboot)
+	forgetLosses()
 	for _, n := range s.Nodes {
 		n.Host().ResetConnections(1)
 	}

@@ -160,6 +160,13 @@ func (c *Census) noteLoss(id model.ShardID, gone []Append, object, cause string)
 	}
 }
 
+// Snapshot returns a function that forgets the losses from now on, for when all disks go back to this moment. Records that are written and
+// rightly deleted until then would otherwise seem lost, once the log start is back below them.
+func (c *Census) Snapshot() (goBack func()) {
+	before := slices.Clone(c.losses)
+	return func() { c.losses = before }
+}
+
 // Partition is what a healthy cluster says of a partition. The zero value is that of a deleted topic.
 type Partition struct {
 	Committed Range // from the log start offset to the high watermark
