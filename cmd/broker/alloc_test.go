@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -170,6 +171,7 @@ func TestShareRequestsDoNotAllocate(t *testing.T) {
 }
 
 func exchange(t *testing.T, c net.Conn, frame, answer []byte) {
+	c.SetReadDeadline(time.Now().Add(brokertest.Patience))
 	if _, err := c.Write(frame); err != nil {
 		t.Fatal(err)
 	}
