@@ -228,7 +228,7 @@ func TestCommands(t *testing.T) {
 	f(1, "", "", "the number of partitions", "topic", "alter", "a", "-p", "2")
 	f(1, "", "", "no such topic", "topic", "alter", "none", "-p", "2")
 	_, listed, _ := run(t, "", "topic", "list", "--broker", c.address)
-	if !strings.Contains(listed, "\na      4           1         0 B   -      - ") {
+	if !strings.Contains(listed, "\na      4           1         0 B   0 B                 -      - ") {
 		t.Errorf("topic list prints %q", listed)
 	}
 	f(2, "", "", `"size" is not one of name, disk`, "topic", "list", "--sort", "size")

@@ -92,7 +92,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /configs.js": {"nothing", ""}, "GET /quotas.js": {"nothing", ""}, "GET /age.js": {"nothing", ""},
 
 	"GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""}, "GET /traffic.js": {"nothing", ""},
-	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""},
+	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""}, "GET /place.js": {"nothing", ""},
 	"GET /overview.js": {"nothing", ""}, "GET /access.js": {"nothing", ""}, "GET /units.js": {"nothing", ""},
 	"GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""}, "GET /readyz/caught-up": {"nothing", ""},
 
