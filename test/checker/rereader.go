@@ -117,13 +117,32 @@ func (w *Workload) pipeline(c *caller) {
 	}
 }
 
+// largestBatch returns the size of the largest produced batch in a response. One that was unpacked is served in several, which have its
+// base timestamp and producer, and like Kafka's first batch it may exceed the limits whole.
 func largestBatch(raw []byte) (largest int) {
+	const baseTimestampAt, producerAt, headerSize = 27, 43, 61
+	var origin [2]uint64
+	produced := 0
 	for len(raw) >= 12 {
 		size := 12 + int(binary.BigEndian.Uint32(raw[8:]))
-		largest, raw = max(largest, size), raw[min(size, len(raw)):]
+		before := origin
+		if len(raw) >= headerSize {
+			origin = [2]uint64{binary.BigEndian.Uint64(raw[baseTimestampAt:]), binary.BigEndian.Uint64(raw[producerAt:])}
+		}
+		// Small batches of one producer often have one timestamp, and are not split.
+		if origin != before || produced+size <= splitBatchMin {
+			produced = 0
+		}
+
+		produced += size
+		largest = max(largest, produced)
+		raw = raw[min(size, len(raw)):]
 	}
 	return largest
 }
+
+// splitBatchMin is the size from which a batch may be served in several.
+const splitBatchMin = 64 << 10
 
 // timeSearch is the answer to a lookup by time.
 type timeSearch struct {
