@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -17,6 +18,7 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	"millrace/node/datadir"
 	bt "millrace/test/brokertest"
 	"millrace/test/checker"
@@ -54,7 +56,12 @@ func (s *simulation) corruptionFaults() []fault {
 func (s *simulation) rotOnDevice(n *bt.Node) (path string) {
 	paths := segmentsOf(n)
 	for _, path := range shuffled(paths)[:min(len(paths), 5)] {
-		at := rand.Int64N(int64(len(n.Disk().OnDevice(path))))
+		file := n.Disk().OnDevice(path)
+		// The header of an empty segment would pass for repaired at once, and then cost the records that are appended later.
+		if len(bytes.TrimRight(file, "\x00")) <= ondisk.SegmentHeaderSize {
+			continue
+		}
+		at := rand.Int64N(int64(len(file)))
 		if !s.isOnlyCopy(n, path, at, at+1) && s.corruptByte(n, path, at, 1<<rand.IntN(8)) {
 			s.unscrubbed = true
 			return path
