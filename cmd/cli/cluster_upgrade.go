@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,6 +26,30 @@ type upgradeResult struct {
 	Changes []string `json:"changes,omitempty"`
 	// Codecs is set if the upgrade reaches cluster.LevelUnpack.
 	Codecs *codecReport `json:"codecs,omitempty"`
+	// Check is set by a dry run while a node runs an earlier release.
+	Check *upgradeCheck `json:"check,omitempty"`
+}
+
+// text returns the result as lines. If the raise was refused, it has only the check.
+func (r upgradeResult) text(refused bool) string {
+	var lines []string
+	switch {
+	case refused:
+	case r.From == r.To:
+		lines = append(lines, fmt.Sprintf("the feature level is %d, and no running node supports a higher one", r.From))
+	case r.Executed:
+		lines = append(lines, fmt.Sprintf("raised the feature level from %d to %d", r.From, r.To))
+	default:
+		lines = append(lines, fmt.Sprintf("would raise the feature level from %d to %d", r.From, r.To))
+	}
+	if !refused {
+		lines = append(lines, r.Changes...)
+	}
+
+	if r.Check != nil {
+		lines = append(lines, r.Check.lines()...)
+	}
+	return strings.Join(lines, "\n") + "\n"
 }
 
 func clusterUpgradeCommand(a *base.App) *cobra.Command {
@@ -36,32 +62,28 @@ func clusterUpgradeCommand(a *base.App) *cobra.Command {
 		Short: "Finalise a rolling upgrade by raising the feature level",
 		Long: `Raise the feature level after every node was restarted with a newer release. Until then any node can go back to the
 previous release. Afterwards that release refuses to start, and the level cannot be lowered. The command lists the defaults
-that change with the level; --dry-run shows them beforehand.`,
+that change with the level; --dry-run shows them beforehand.
+
+Run --dry-run also before the first node is upgraded. It then names the changes that can cost data or stop a client and that apply to
+this installation, and says what it could not examine. It needs Describe and DescribeConfigs on the cluster and the topics, and Alter
+on the topics to find those of a mirror.`,
 		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
 				r, err := upgrade(ctx, s, dryRun)
-				changes := ""
-				for _, change := range r.Changes {
-					changes += change + "\n"
-				}
 				switch {
-				case err != nil:
+				case err != nil && r.Check == nil:
+					return err
 				case asJSON:
-					err = a.PrintJSON(r)
-				case r.From == r.To:
-					_, err = fmt.Fprintf(a.Out, "the feature level is %d, and no running node supports a higher one\n", r.From)
-				case dryRun:
-					_, err = fmt.Fprintf(a.Out, "would raise the feature level from %d to %d\n%s", r.From, r.To, changes)
-				default:
-					_, err = fmt.Fprintf(a.Out, "raised the feature level from %d to %d\n%s", r.From, r.To, changes)
+					return cmp.Or(err, a.PrintJSON(r))
 				}
-				return err
+				_, printErr := fmt.Fprint(a.Out, r.text(err != nil))
+				return cmp.Or(err, printErr)
 			})
 		},
 	}
 	flags.AddLocal(cmd)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the level can be raised")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "change nothing; check whether the level can be raised, and what the upgrade affects")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -76,6 +98,9 @@ func upgrade(ctx context.Context, s *remote.Session, dryRun bool) (upgradeResult
 		return upgradeResult{}, errors.New("no node answers at its advertised address; see `millrace cluster status`")
 	}
 	r := upgradeResult{From: level, To: slices.Max(slices.Collect(maps.Values(supported)))}
+	if dryRun && slices.Min(slices.Collect(maps.Values(supported))) < int16(cluster.LevelUnpack) {
+		r.Check = checkUpgrade(readInstallation(ctx, s, v, level, supported))
+	}
 	if r.To == r.From {
 		return r, nil
 	}

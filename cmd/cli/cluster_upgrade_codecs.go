@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/cli/base"
 	"millrace/cmd/cli/remote"
 	"millrace/meta/config"
 )
@@ -35,42 +34,6 @@ type codecReport struct {
 	keepsBatches bool
 }
 
-// describedCodec holds the configs that decide about the compression of a topic, or of a broker's topics, below cluster.LevelUnpack.
-type describedCodec struct {
-	effective map[string]string
-	own       map[string]bool
-}
-
-// describeCodecs returns a describedCodec for each of some topics or brokers.
-func describeCodecs(
-	ctx context.Context, s *remote.Session, kind kmsg.ConfigResourceType, owners []string,
-) (map[string]describedCodec, error) {
-	all := map[string]describedCodec{}
-	names := []string{config.CompressionType, "cleanup.policy", config.MQTTTopics}
-	err := eachConfig(ctx, s, kind, owners, names, func(owner string, c kmsg.DescribeConfigsResponseResourceConfig) {
-		if _, seen := all[owner]; !seen {
-			all[owner] = describedCodec{effective: map[string]string{}, own: map[string]bool{}}
-		}
-		all[owner].add(c)
-	})
-	return all, err
-}
-
-func (d describedCodec) add(c kmsg.DescribeConfigsResponseResourceConfig) {
-	if c.Name != config.CompressionType {
-		d.effective[c.Name] = base.Deref(c.Value)
-		return
-	}
-
-	// The synonyms have the values as they are stored, in order of precedence.
-	for _, synonym := range slices.Backward(c.ConfigSynonyms) {
-		if name, _ := config.CutInherited(synonym.Name); synonym.Source != kmsg.ConfigSourceDefaultConfig {
-			d.effective[name] = base.Deref(synonym.Value)
-			d.own[name] = synonym.Source == kmsg.ConfigSourceDynamicTopicConfig
-		}
-	}
-}
-
 func reportCodecs(ctx context.Context, s *remote.Session, v *clusterView) (*codecReport, error) {
 	var ids []string
 	for _, b := range v.brokers {
@@ -78,21 +41,21 @@ func reportCodecs(ctx context.Context, s *remote.Session, v *clusterView) (*code
 			ids = append(ids, fmt.Sprint(b.NodeID))
 		}
 	}
-	brokers, err := describeCodecs(ctx, s, kmsg.ConfigResourceTypeBroker, ids)
+	brokers, err := describeForUpgrade(ctx, s, kmsg.ConfigResourceTypeBroker, ids)
 	if err != nil {
 		return nil, err
 	}
-	topics, err := describeCodecs(ctx, s, kmsg.ConfigResourceTypeTopic, v.topics)
+	topics, err := describeForUpgrade(ctx, s, kmsg.ConfigResourceTypeTopic, v.topics)
 	if err != nil {
 		return nil, err
 	}
 	return judgeCodecs(brokers, topics), nil
 }
 
-func judgeCodecs(brokers, topics map[string]describedCodec) *codecReport {
+func judgeCodecs(brokers, topics map[string]describedConfigs) *codecReport {
 	migrated := config.NewResolver(&config.Broker{}, nil, nil)
 	old := migrated.Unmigrated()
-	namesProducer := func(d describedCodec) bool {
+	namesProducer := func(d describedConfigs) bool {
 		return migrated.Topic(map[string]string{config.CompressionType: d.effective[config.CompressionType]}).Compression ==
 			config.CompressionProducer
 	}
@@ -116,10 +79,10 @@ func judgeCodecs(brokers, topics map[string]describedCodec) *codecReport {
 			continue
 		}
 
-		if d.own[config.CompressionType] {
+		if d.own(config.CompressionType) {
 			r.Dormant = append(r.Dormant, name)
 		}
-		if d.own[config.KeepCompressed] && config.KeepOf(d.effective[config.KeepCompressed]) == config.KeepNever {
+		if d.own(config.KeepCompressed) && config.KeepOf(d.effective[config.KeepCompressed]) == config.KeepNever {
 			r.Declining = append(r.Declining, name)
 		} else {
 			gains = true
@@ -136,8 +99,8 @@ func judgeCodecs(brokers, topics map[string]describedCodec) *codecReport {
 func (r *codecReport) sentences() (lines []string) {
 	if r.keepsBatches {
 		lines = append(lines, "Batches that are kept compressed are unpacked and compressed at rest after "+config.CompressAfter+
-			", also those that are there already. The smaller disk costs CPU, and a replay then gets more bytes, or is slower for being compressed again. "+
-			"To decline it, best before the level is raised: "+declineCommand)
+			", also those that are there already. The smaller disk costs CPU, and a replay then gets more bytes, "+
+			"or is slower for being compressed again. To decline it, best before the level is raised: "+declineCommand)
 	}
 	if len(r.Dormant) > 0 {
 		lines = append(lines, "The compression.type=producer of these topics has brought no codec, and now shows as uncompressed. "+

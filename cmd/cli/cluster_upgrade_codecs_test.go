@@ -5,24 +5,34 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"millrace/meta/config"
 )
 
-func TestUpgradeReportsCodecs(t *testing.T) {
-	// A config is NAME=VALUE, with a leading + if it is the topic's own.
-	described := func(configs string) describedCodec {
-		d := describedCodec{effective: map[string]string{}, own: map[string]bool{}}
-		for pair := range strings.FieldsSeq(strings.NewReplacer("K=", config.KeepCompressed+"=", "C=", "compression.type=").Replace(configs)) {
-			pair, own := strings.CutPrefix(pair, "+")
-			name, value, _ := strings.Cut(pair, "=")
-			d.effective[name] = value
-			d.own[name] = own
+// describedAs parses configs of the form NAME=VALUE. A leading + marks a topic's own, and a leading * a dynamic one of the brokers.
+// The others are from a file. K and C stand for the two configs of compression.
+func describedAs(configs string) describedConfigs {
+	d := newDescribedConfigs()
+	for pair := range strings.FieldsSeq(strings.NewReplacer("K=", config.KeepCompressed+"=", "C=", "compression.type=").Replace(configs)) {
+		source := kmsg.ConfigSourceStaticBrokerConfig
+		switch pair[0] {
+		case '+':
+			source = kmsg.ConfigSourceDynamicTopicConfig
+		case '*':
+			source = kmsg.ConfigSourceDynamicDefaultBrokerConfig
 		}
-		return d
+		name, value, _ := strings.Cut(strings.TrimLeft(pair, "+*"), "=")
+		d.set(name, &value, source)
 	}
+	return d
+}
+
+func TestUpgradeReportsCodecs(t *testing.T) {
 	f := func(broker, topic, want string) {
 		t.Helper()
-		r := judgeCodecs(map[string]describedCodec{"1": described(broker)}, map[string]describedCodec{"t": described(broker + " " + topic)})
+		r := judgeCodecs(map[string]describedConfigs{"1": describedAs(broker)},
+			map[string]describedConfigs{"t": describedAs(broker + " " + topic)})
 		got := fmt.Sprintf("command %t, dormant %v, declining %v, price %t", r.Command != "", r.Dormant, r.Declining, r.keepsBatches)
 		if got != want {
 			t.Errorf("brokers %q, topic %q: %s, want %s", broker, topic, got, want)

@@ -161,9 +161,11 @@ func currentView(ctx context.Context, s *remote.Session) (*clusterView, error) {
 // resourcesMax is the number of resources per config request. It keeps requests well below a broker's limits.
 const resourcesMax = 2000
 
-// eachConfig visits the named configs of many topics or brokers. Topics deleted meanwhile are skipped.
-func eachConfig(ctx context.Context, s *remote.Session, kind kmsg.ConfigResourceType, owners, names []string,
+// eachConfig visits the named configs of many topics or brokers. Topics deleted meanwhile are skipped. If some owners are
+// refused, it visits the others, and returns the first refusal.
+func eachConfig(ctx context.Context, s kmsg.Requestor, kind kmsg.ConfigResourceType, owners, names []string,
 	visit func(owner string, c kmsg.DescribeConfigsResponseResourceConfig)) error {
+	var refusal error
 	for chunk := range slices.Chunk(owners, resourcesMax) {
 		req := kmsg.DescribeConfigsRequest{IncludeSynonyms: true}
 		for _, owner := range chunk {
@@ -175,13 +177,14 @@ func eachConfig(ctx context.Context, s *remote.Session, kind kmsg.ConfigResource
 			return err
 		}
 		for _, r := range resp.Resources {
-			if err := remote.Refusal(r.ErrorCode, r.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
-				return fmt.Errorf("configs of %s: %w", r.ResourceName, err)
+			err := remote.Refusal(r.ErrorCode, r.ErrorMessage)
+			if refusal == nil && err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+				refusal = fmt.Errorf("configs of %s: %w", r.ResourceName, err)
 			}
 			for _, c := range r.Configs {
 				visit(r.ResourceName, c)
 			}
 		}
 	}
-	return nil
+	return refusal
 }
