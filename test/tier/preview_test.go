@@ -93,8 +93,10 @@ func TestPreviewThatNeedsAFailingStoreSaysSo(t *testing.T) {
 	f := start(t, objstoretest.NewS3).with(1, evictAll)
 	f.fillObjects(4, 200)
 	f.awaitEvicted()
-	f.restart(f.broker.Stop) // It forgets the manifests.
-	f.bucket.SetFault(objstoretest.Down())
+	f.restart(func(t testing.TB) { // It forgets the manifests, and must not read them again.
+		f.broker.Stop(t)
+		f.bucket.SetFault(objstoretest.Down())
+	})
 	f.awaitOutput([]string{"topic", "alter", f.topic.Name, "-c", "retention.bytes=100000", "--dry-run"},
 		`millrace: .*partition 0: .*the store is unavailable`)
 	f.bucket.SetFault()
