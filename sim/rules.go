@@ -282,7 +282,7 @@ var rare = []string{
 	"a wrong length is no interrupted write", "a cut that padding explains is in doubt",
 	"a needed follower stays while it advances", "a pull that waits for its turn advances",
 	"a follower keeps its records while its receipts load",
-	"a bookmark stays with its partition",
+	"a bookmark stays with its partition", "the journal takes only intact appends",
 	"only a segment's end is extended", "a chunk ends with its segment", "a damaged chunk is no padding",
 	"an extension may be newer than the index store", "what waits for compression pushes nothing out",
 	"an early roll gives retention nothing to delete", "the bytes beyond the limits fill no disk",
