@@ -80,9 +80,9 @@ func (c *scrubber) run() {
 	}
 }
 
-// untilDue returns how long there is nothing to do.
+// untilDue returns how long there is nothing to do. A scrubber that is off does not read the store's clock.
 func (c *scrubber) untilDue() time.Duration {
-	if c.store.Failed() != nil {
+	if c.period() <= 0 || c.store.Failed() != nil {
 		return time.Hour
 	}
 	return c.plan.UntilDue(c.store.nowMillis(), c.period())
