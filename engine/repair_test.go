@@ -80,10 +80,11 @@ func donors(replicas ...*testReplica) (list []Donor) {
 	return list
 }
 
-// repairFirst repairs the first damage. Like the broker, it tries again if a replay in the background has interrupted the repair.
+// repairFirst repairs the first damage. Like the broker, it tries again if a replay in the background is in its way.
 func (r *testReplica) repairFirst(from []Donor) (err error) {
 	for range 1000 {
-		if err = r.Repair(r.Damage()[0], from); !errors.Is(err, errLogChanged) {
+		err = r.Repair(r.Damage()[0], from)
+		if !errors.Is(err, errLogChanged) && !errors.Is(err, errCompactionStopped) {
 			break
 		}
 		time.Sleep(time.Millisecond)
