@@ -40,12 +40,32 @@ type groupLagRow struct {
 	start int64 // The log start offset, if the partition has a verdict.
 }
 
+// neverReadRow is a partition in which a stopped group has records to read, but no offset.
+type neverReadRow struct {
+	topicPartition
+	End     int64 `json:"log_end_offset"`
+	Records int64 `json:"records"`
+	progress.Status
+}
+
 type groupDescription struct {
 	groupView
 	progress.Status
 	Summary    string        `json:"summary,omitempty"`
 	Advice     string        `json:"advice,omitempty"`
 	Partitions []groupLagRow `json:"partitions"`
+	// WithoutOffset is a list of its own, since scripts take Partitions for those that the group reads.
+	WithoutOffset []neverReadRow `json:"without_offset,omitempty"`
+}
+
+// tableRows returns the partitions of both lists, in order.
+func (d *groupDescription) tableRows() []groupLagRow {
+	rows := slices.Clone(d.Partitions)
+	for _, r := range d.WithoutOffset {
+		rows = append(rows, groupLagRow{topicPartition: r.topicPartition, End: &r.End, Lag: &r.Records, Status: r.Status})
+	}
+	slices.SortFunc(rows, func(a, b groupLagRow) int { return comparePartitions(a.topicPartition, b.topicPartition) })
+	return rows
 }
 
 func groupDescribeCommand(a *base.App) *cobra.Command {
@@ -272,7 +292,7 @@ func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state 
 			escape.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%d\n",
 				g.Group, g.Coordinator, g.Type, base.Dash(g.Assignor), g.State, number(g.Epoch), len(g.Members))
 		default:
-			for _, r := range g.Partitions {
+			for _, r := range g.tableRows() {
 				escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 					g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
 					base.Dash(r.MemberID), base.Dash(r.InstanceID), base.Dash(r.ClientID), base.Dash(r.Host),

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -74,17 +73,16 @@ func (d *groupDescription) addVerdicts(ctx context.Context, adm *remote.Session,
 
 	// A partition with neither a member nor a commit is known only from its verdict.
 	for tp, p := range judged {
-		row := groupLagRow{topicPartition: tp, End: new(p.Start + p.Lag), Status: p.Status, start: p.Start}
-		if p.NeverRead() {
-			row.Lag = &p.Lag
-		}
-		if p.NeverRead() || (p.Cause == progress.Unassigned && p.Offset < 0) {
-			d.Partitions = append(d.Partitions, row)
+		end := p.Start + p.Lag
+		switch {
+		case p.NeverRead():
+			d.WithoutOffset = append(d.WithoutOffset, neverReadRow{topicPartition: tp, End: end, Records: p.Lag, Status: p.Status})
+		case p.Cause == progress.Unassigned && p.Offset < 0:
+			d.Partitions = append(d.Partitions, groupLagRow{topicPartition: tp, End: &end, Status: p.Status, start: p.Start})
 		}
 	}
-	slices.SortFunc(d.Partitions, func(a, b groupLagRow) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
+	slices.SortFunc(d.Partitions, func(a, b groupLagRow) int { return comparePartitions(a.topicPartition, b.topicPartition) })
+	slices.SortFunc(d.WithoutOffset, func(a, b neverReadRow) int { return comparePartitions(a.topicPartition, b.topicPartition) })
 }
 
 // verdictCell is a verdict for a table. Those that need attention are in capitals.

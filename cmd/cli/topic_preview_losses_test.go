@@ -57,7 +57,13 @@ func TestStoppedGroupLosesThePartitionsInWhichItHasNoOffset(t *testing.T) {
 	o.want(0, loss, "topic", "delete-records", "orders", "--before", "end", "--dry-run")
 	o.await(`"lag": 2000`, "group", "list", "--json")
 	o.awaitExpiry(6*24*time.Hour, 8*24*time.Hour)
-	bt.Want(t, "the partitions that lag", strings.Count(o.want(0, "", "group", "describe", "billing", "--json"), `"lag": 1000`), 2)
+	bt.Want(t, "the rows that lag", strings.Count(o.want(0, "", "group", "describe", "billing"), "-        1000  1000"), 2)
+
+	var described []groupDescription
+	o.decode(&described, "group", "describe", "billing")
+	bt.Want(t, "the partitions that the group reads", len(described[0].Partitions), 1)
+	bt.Want(t, "the partitions without an offset", len(described[0].WithoutOffset), 2)
+	bt.Want(t, "the records of one", described[0].WithoutOffset[0].Records, 1000)
 }
 
 func TestDryRunNamesAGroupThatHasYetToCommit(t *testing.T) {
