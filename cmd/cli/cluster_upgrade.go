@@ -33,23 +33,24 @@ type upgradeResult struct {
 // text returns the result as lines. If the raise was refused, it has only the check.
 func (r upgradeResult) text(refused bool) string {
 	var lines []string
-	switch {
-	case refused:
-	case r.From == r.To:
-		lines = append(lines, fmt.Sprintf("the feature level is %d, and no running node supports a higher one", r.From))
-	case r.Executed:
-		lines = append(lines, fmt.Sprintf("raised the feature level from %d to %d", r.From, r.To))
-	default:
-		lines = append(lines, fmt.Sprintf("would raise the feature level from %d to %d", r.From, r.To))
-	}
 	if !refused {
-		lines = append(lines, r.Changes...)
+		lines = append([]string{r.outcome()}, r.Changes...)
 	}
-
 	if r.Check != nil {
 		lines = append(lines, r.Check.lines()...)
 	}
 	return strings.Join(lines, "\n") + "\n"
+}
+
+// outcome says what has become of the feature level, or would.
+func (r upgradeResult) outcome() string {
+	switch {
+	case r.From == r.To:
+		return fmt.Sprintf("the feature level is %d, and no running node supports a higher one", r.From)
+	case r.Executed:
+		return fmt.Sprintf("raised the feature level from %d to %d", r.From, r.To)
+	}
+	return fmt.Sprintf("would raise the feature level from %d to %d", r.From, r.To)
 }
 
 func clusterUpgradeCommand(a *base.App) *cobra.Command {
