@@ -38,6 +38,7 @@ func contestRows() []contestRow {
 		{name: "one-broker", systems: []string{millrace, other, kafka}, oneNode: true, run: (*contest).oneBroker},
 		{name: "one-broker-fsync", systems: []string{millrace, kafka}, oneNode: true, fsyncs: true, run: (*contest).oneBrokerWithFsync},
 		{name: "throughput", systems: sides, run: (*contest).throughput},
+		{name: "fsync", systems: []string{millrace, other, kafka}, run: (*contest).fsyncs},
 		{name: "kafka-tools", systems: sides, run: (*contest).kafkaTools},
 		{name: "links", systems: []string{millrace, compressed}, racks: "abc", run: (*contest).links},
 		// These come last, since Kafka's nodes keep the priority that they get there.

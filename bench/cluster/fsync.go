@@ -21,11 +21,13 @@ func fsyncLoad(fsyncs bool, d time.Duration) bench.Options {
 
 // fsyncs measures one load without and with an fsync on every replica. Each runs for -long, since millrace's journal leaves the fsyncs
 // of the segments to the checkpoints, and a shorter run would not pay for them.
-func (c *cluster) fsyncs(ctx context.Context) error {
-	if err := c.measureFsyncs(ctx, "100 partitions, no fsync", false); err != nil {
-		return err
+func (k *contest) fsyncs(ctx context.Context) error {
+	measure := func(name string, fsyncs bool) {
+		k.each(ctx, "fsync", rowTimeout+k.warmMax, func(c *cluster, ctx context.Context) error { return c.measureFsyncs(ctx, name, fsyncs) })
 	}
-	return c.measureFsyncs(ctx, "100 partitions, fsync on every replica", true)
+	measure("100 partitions, no fsync", false)
+	measure("100 partitions, fsync on every replica", true)
+	return nil
 }
 
 func (c *cluster) measureFsyncs(ctx context.Context, name string, fsyncs bool) error {

@@ -25,24 +25,22 @@ const failuresMax = 2
 
 // lifeRow is one load, which yields one or more figures.
 type lifeRow struct {
-	name       string
-	oneNode    bool
-	timed      bool // Its figures need a quiet host and a warm Kafka. The other rows count bytes.
-	replays    bool // It reads the topics of the row stored.
-	ownRecords bool // It runs once, and not for each corpus and shape.
-	measure    func(*life, context.Context, *site, *sample.Stream, *measurement) error
+	name    string
+	oneNode bool
+	timed   bool // Its figures need a quiet host and a warm Kafka. The other rows count bytes.
+	replays bool // It reads the topics of the row stored.
+	measure func(*life, context.Context, *site, *sample.Stream, *measurement) error
 }
 
-// lifeRows returns the rows in the order in which they run. Those that count bytes come first, and so help to warm Kafka up. The row slow
-// empties the page cache, so it follows the other replays.
+// lifeRows returns the rows in the order in which they run. Those that count bytes come first, and so help to warm Kafka up, but racks
+// reads the topics of steady. The row slow empties the page cache, so it follows the other replays.
 func lifeRows() []lifeRow {
 	return []lifeRow{
-		{name: "network", measure: (*life).network},
-		{name: "racks", measure: (*life).replayAmongRacks},
 		{name: "compacted", measure: (*life).compacted},
 		{name: "stored", oneNode: true, measure: (*life).stored},
 		{name: "quota", oneNode: true, replays: true, measure: (*life).replayUnderQuota},
-		{name: "production", timed: true, ownRecords: true, measure: (*life).production},
+		{name: "steady", timed: true, measure: (*life).steady},
+		{name: "racks", measure: (*life).replayAmongRacks},
 		{name: "peak", timed: true, measure: (*life).peak},
 		{name: "fast", oneNode: true, timed: true, replays: true, measure: (*life).replayFast},
 		{name: "link", oneNode: true, timed: true, replays: true, measure: (*life).replayOverLink},
@@ -62,7 +60,7 @@ type life struct {
 	pages         *bench.WarmPages
 }
 
-// turn is one measurement that is still to be taken. Its corpus is nil if the row has its own records.
+// turn is one measurement that is still to be taken.
 type turn struct {
 	row    lifeRow
 	system string
@@ -72,11 +70,7 @@ type turn struct {
 func (t turn) site() siteKey { return siteKey{t.system, t.row.oneNode} }
 
 func (t turn) subject() subject {
-	s := subject{Row: t.row.name, System: t.system, Shape: t.batching.Name, Corpus: "log lines"}
-	if t.corpus != nil {
-		s.Corpus = t.corpus.Name
-	}
-	return s
+	return subject{Row: t.row.name, System: t.system, Shape: t.batching.Name, Corpus: t.corpus.Name}
 }
 
 // runLife measures what the file of results lacks, and prints all that it then has.
@@ -109,12 +103,11 @@ func runLife(ctx context.Context, args []string, out, progress io.Writer) error 
 
 	err = l.takeAll(ctx, l.turns())
 	err = errors.Join(err, l.results.print(out))
+	if o.saveFile != "" {
+		err = errors.Join(err, o.save(ctx, l.results.saved(), compare.HostOf(o.dir)))
+	}
 	if ctx.Err() != nil {
 		return errors.New("interrupted; the same command continues")
-	}
-	if o.saveFile != "" {
-		t := l.results.table()
-		err = errors.Join(err, o.save(ctx, t.means("life", t.subjects()), compare.HostOf(o.dir)))
 	}
 	return err
 }
@@ -124,11 +117,7 @@ func runLife(ctx context.Context, args []string, out, progress io.Writer) error 
 func (l *life) turns() (all []turn) {
 	for _, r := range lifeRows() {
 		systems := slices.Clone(l.systems)
-		cases := l.cases()
-		if r.ownRecords {
-			cases = []streamKey{{batching: smallBatches()}}
-		}
-		for _, key := range cases {
+		for _, key := range l.cases() {
 			for _, system := range systems {
 				t := turn{r, system, key}
 				selected := l.wants(r.name) && (system != other || slices.Contains(l.otherRows, r.name))

@@ -29,13 +29,15 @@ type feed struct {
 type pace struct {
 	producers int
 	lasts     time.Duration // Each connection sends one request in any case.
-	// rate, if not 0, is each producer's records a second. It then sends all that is due within lasts, however long that takes.
+	// rate, if not 0, is the records a second of the only producer. It then sends all that is due within lasts, however long that takes.
 	rate int
 }
 
 // traffic is what a run has moved.
 type traffic struct {
 	first *sample.History // That of the first producer. It is the topic's if there was no other.
+	// passages is nil unless the load has a rate.
+	passages *passages
 
 	mu            sync.Mutex
 	records       int64
@@ -97,6 +99,9 @@ func (f *feed) run(ctx context.Context, load pace) (*traffic, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	t := &traffic{first: histories[0], began: time.Now()}
+	if load.rate > 0 {
+		t.passages = newPassages(len(f.ends))
+	}
 	connect := func(leader int32, consumer bool, work func(*wire.Conn) (last time.Time, err error)) {
 		conn, err := wire.Dial(ctx, f.node(leader).Address)
 		if err != nil {
@@ -115,12 +120,12 @@ func (f *feed) run(ctx context.Context, load pace) (*traffic, error) {
 	for leader, partitions := range f.led {
 		if len(f.nodes) > 1 {
 			consuming.Go(func() {
-				connect(leader, true, func(conn *wire.Conn) (time.Time, error) { return f.consume(conn, partitions, from, &produced) })
+				connect(leader, true, func(conn *wire.Conn) (time.Time, error) { return f.consume(conn, partitions, from, &produced, t) })
 			})
 		}
 		for _, h := range histories {
 			producing.Go(func() {
-				connect(leader, false, func(conn *wire.Conn) (time.Time, error) { return f.produce(ctx, conn, h, partitions, load, t.began) })
+				connect(leader, false, func(conn *wire.Conn) (time.Time, error) { return f.produce(ctx, conn, h, partitions, load, t) })
 			})
 		}
 	}
@@ -135,24 +140,29 @@ func (f *feed) run(ctx context.Context, load pace) (*traffic, error) {
 }
 
 // produce keeps up to requestsInFlight under way, and returns the time of the last acknowledgement.
-func (f *feed) produce(ctx context.Context, conn *wire.Conn, h *sample.History, partitions []int32, load pace,
-	began time.Time) (time.Time, error) {
+func (f *feed) produce(ctx context.Context, conn *wire.Conn, h *sample.History, partitions []int32, load pace, t *traffic) (time.Time, error) {
 	var request []byte
 	var err error
 	underWay := 0
 	for round := 0; err == nil; round++ {
-		due := time.Since(began)
+		due := time.Since(t.began)
 		if load.rate > 0 {
 			due = time.Duration(float64(round*h.Batching.Records*len(f.ends)) / float64(load.rate) * float64(time.Second))
 		}
 		if round > 0 && due >= load.lasts {
 			break
 		}
-		if early := due - time.Since(began); early > 0 {
-			sleep.For(ctx, early) // If ctx ends, the write fails.
+		if early := due - time.Since(t.began); early > 0 {
+			sleep.For(ctx, early)     // If ctx ends, the write fails.
+			due = time.Since(t.began) // A late timer is no latency of the broker.
 		}
 
 		request = h.AppendNext(request[:0], partitions...)
+		if t.passages != nil {
+			for _, p := range partitions {
+				t.passages.send(p, f.ends[p].Load()+h.Ends[p], t.began.Add(due))
+			}
+		}
 		err = conn.Write(request)
 		underWay++
 		if err == nil && underWay == requestsInFlight {
@@ -171,11 +181,16 @@ func (f *feed) produce(ctx context.Context, conn *wire.Conn, h *sample.History, 
 }
 
 // consume follows some partitions until it has all that was produced. It returns the time of the last record.
-func (f *feed) consume(conn *wire.Conn, partitions []int32, from []int64, produced *atomic.Bool) (last time.Time, err error) {
+func (f *feed) consume(conn *wire.Conn, partitions []int32, from []int64, produced *atomic.Bool, t *traffic) (time.Time, error) {
 	var positions []wire.Position
 	for _, p := range partitions {
 		positions = append(positions, wire.Position{Partition: p, Offset: from[p]})
 	}
 	behind := func(p wire.Position) bool { return p.Offset < f.ends[p.Partition].Load() }
-	return conn.Follow(f.topic, positions, func(at []wire.Position) bool { return produced.Load() && !slices.ContainsFunc(at, behind) })
+	return conn.Follow(f.topic, positions, func(at []wire.Position) bool {
+		if t.passages != nil {
+			t.passages.receive(at, time.Now())
+		}
+		return produced.Load() && !slices.ContainsFunc(at, behind)
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/bench/internal/figures"
 	"millrace/bench/sample"
 	"millrace/bench/volume"
 	"millrace/bench/wire"
@@ -82,8 +83,8 @@ func (l *life) store(ctx context.Context, at *site, s *sample.Stream) error {
 		return err
 	}
 
-	a.cost.add("to the device, bytes a record", float64(written)/float64(records))
-	a.cost.add("at rest, bytes a record", float64(diskBytes(files...))/float64(records))
+	a.cost.add(figures.ToDevice, float64(written)/float64(records))
+	a.cost.add(figures.AtRest, float64(diskBytes(files...))/float64(records))
 	at.archives[s] = a
 	return nil
 }
@@ -120,7 +121,7 @@ func (l *life) replayUnderQuota(ctx context.Context, at *site, s *sample.Stream,
 }
 
 // timeReplay has a franz-go consumer at its defaults read a topic, and compare each record.
-func (at *site) timeReplay(ctx context.Context, h *sample.History, m *measurement, name string) error {
+func (at *site) timeReplay(ctx context.Context, h *sample.History, m *measurement, way figures.Replay) error {
 	before, _ := at.cpuTime() // The second reading fails too.
 	began := time.Now()
 	bytes, err := at.replayBytes(ctx, h)
@@ -131,9 +132,9 @@ func (at *site) timeReplay(ctx context.Context, h *sample.History, m *measuremen
 	after, err := at.cpuTime()
 
 	records := float64(h.Total())
-	m.add(name+", records/s", records/elapsed.Seconds())
-	m.add(name+", bytes a record", bytes)
-	m.add(name+", CPU in us a record", (after-before).Seconds()*1e6/records)
+	m.add(way.Rate(), records/elapsed.Seconds())
+	m.add(way.Bytes(), bytes)
+	m.add(way.CPU(), (after-before).Seconds()*1e6/records)
 	return err
 }
 
@@ -142,7 +143,7 @@ func (l *life) replayFast(ctx context.Context, at *site, s *sample.Stream, m *me
 	if err != nil {
 		return err
 	}
-	return at.timeReplay(ctx, h, m, "a replay over a fast link")
+	return at.timeReplay(ctx, h, m, figures.OverLoopback)
 }
 
 func (l *life) replayOverLink(ctx context.Context, at *site, s *sample.Stream, m *measurement) error {
@@ -154,7 +155,7 @@ func (l *life) replayOverLink(ctx context.Context, at *site, s *sample.Stream, m
 	if err != nil {
 		return err
 	}
-	err = at.timeReplay(ctx, h, m, fmt.Sprintf("a replay over %d Mbit/s", l.linkMbit))
+	err = at.timeReplay(ctx, h, m, figures.OverLink(l.linkMbit))
 	return errors.Join(err, lift())
 }
 
@@ -173,7 +174,7 @@ func (l *life) replayFromVolume(ctx context.Context, at *site, s *sample.Stream,
 	}
 
 	before, _ := at.volumes[0].ReadBytes() // The second reading fails too.
-	if err := at.timeReplay(ctx, h, m, "a replay from a slow volume"); err != nil {
+	if err := at.timeReplay(ctx, h, m, figures.FromSlowVolume); err != nil {
 		return err
 	}
 	after, err := at.volumes[0].ReadBytes()

@@ -31,14 +31,14 @@ type lifeOptions struct {
 	resultsFile                    string
 	again, printOnly               bool
 
-	linkMbit, volumeMB                                int
-	networkTime, productionTime, peakTime, volumeTime time.Duration
-	still, timeout                                    time.Duration
+	linkMbit, volumeMB               int
+	steadyTime, peakTime, volumeTime time.Duration
+	still, timeout                   time.Duration
 }
 
 // quickFlags returns what -quick stands for.
 func quickFlags() map[string]string {
-	return map[string]string{"age": "2s", "mb": "250", "network-time": "2s", "production-time": "20s", "peak-time": "3s", "volume-time": "6s",
+	return map[string]string{"age": "2s", "mb": "250", "steady-time": "6s", "peak-time": "3s", "volume-time": "6s",
 		"still": "1s", "warm-max": "3m", "timeout": "2m"}
 }
 
@@ -60,7 +60,7 @@ func parseLife(args []string) (*lifeOptions, error) {
 	for _, name := range slices.Sorted(maps.Keys(quickFlags())) {
 		preset = append(preset, "-"+name+" "+quickFlags()[name])
 	}
-	quick := flags.Bool("quick", false, "about 20 minutes for five files: unless they are given, "+strings.Join(preset, " "))
+	quick := flags.Bool("quick", false, "about half an hour for five files: unless they are given, "+strings.Join(preset, " "))
 	if err := o.parseAmongFiles(flags, args); err != nil {
 		return nil, err
 	}
@@ -102,14 +102,13 @@ func (o *lifeOptions) lifeFlags() *flag.FlagSet {
 
 	flags.DurationVar(&o.age, "age", 5*time.Second, "the brokers' "+ageConfig+", in all rows")
 	flags.IntVar(&o.megabytes, "mb", 400, "megabytes of keys and values that are stored and replayed, and the most that is read of a file")
-	flags.IntVar(&o.partitions, "partitions", 24, "partitions in the rows network, compacted, peak and volume")
-	flags.IntVar(&o.rate, "rate", 100_000, "records a second in the rows network and compacted")
+	flags.IntVar(&o.partitions, "partitions", 24, "partitions in the rows steady, compacted, peak and volume")
+	flags.IntVar(&o.rate, "rate", 40_000, "records a second in the rows steady and compacted")
 	numbersFlag(flags, &o.producers, "producers", "the `NUMBERS` of producers in the row peak", 1, producersMax)
 	flags.IntVar(&o.linkMbit, "link-mbit", 500, "Mbit/s of the link in the row link, and of the consumer's quota in the row quota")
 	flags.IntVar(&o.volumeMB, "volume-mb", 20, "MB/s of the volume in the row volume")
 
-	flags.DurationVar(&o.networkTime, "network-time", 10*time.Second, "how long the rows network and compacted produce")
-	flags.DurationVar(&o.productionTime, "production-time", time.Minute, "how long the row production produces")
+	flags.DurationVar(&o.steadyTime, "steady-time", 30*time.Second, "how long the rows steady and compacted produce")
 	flags.DurationVar(&o.peakTime, "peak-time", 8*time.Second, "how long each number of producers runs in the row peak")
 	flags.DurationVar(&o.volumeTime, "volume-time", 30*time.Second, "how long the row volume produces")
 	flags.DurationVar(&o.still, "still", stillTime, "how long a directory must keep its size for compression to count as done")
@@ -119,7 +118,7 @@ func (o *lifeOptions) lifeFlags() *flag.FlagSet {
 }
 
 func (o *lifeOptions) settleLife() error {
-	shortest := min(o.age, o.networkTime, o.productionTime, o.peakTime, o.volumeTime, o.still, o.timeout)
+	shortest := min(o.age, o.steadyTime, o.peakTime, o.volumeTime, o.still, o.timeout)
 	switch {
 	case o.printOnly:
 		return nil
@@ -178,8 +177,7 @@ func (o *lifeOptions) method() []string {
 		fmt.Sprintf("Three nodes on %s, in three racks, with three replicas and acks=all; one node on a modelled volume, with acks=1.",
 			host.FileSystem),
 		fmt.Sprintf("-mb %d -partitions %d -rate %d -link-mbit %d -volume-mb %d", o.megabytes, o.partitions, o.rate, o.linkMbit, o.volumeMB),
-		fmt.Sprintf("-network-time %v -production-time %v -peak-time %v -volume-time %v",
-			o.networkTime, o.productionTime, o.peakTime, o.volumeTime),
+		fmt.Sprintf("-steady-time %v -peak-time %v -volume-time %v", o.steadyTime, o.peakTime, o.volumeTime),
 	}
 }
 

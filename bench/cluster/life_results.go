@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"millrace/bench"
 	"millrace/bench/compare"
+	"millrace/bench/internal/figures"
 )
 
 // lifeResults is the file of -results.
@@ -112,7 +114,7 @@ func (r *lifeResults) ofRow(row string) *lifeResults {
 
 // inOrder returns the measurements in the order of a record's life.
 func (r *lifeResults) inOrder() []*measurement {
-	rows := []string{"volume", "network", "compacted", "stored", "racks", "quota", "link", "fast", "slow", "peak", "production"}
+	rows := []string{"peak", "volume", "steady", "compacted", "stored", "racks", "quota", "link", "fast", "slow"}
 	all := slices.Clone(r.Measurements)
 	slices.SortStableFunc(all, func(a, b *measurement) int { return slices.Index(rows, a.Row) - slices.Index(rows, b.Row) })
 	return all
@@ -133,6 +135,22 @@ func (r *lifeResults) table() *table {
 	}
 	t.groupFigures()
 	return t
+}
+
+// saved returns the measurements as bench/pages reads them.
+func (r *lifeResults) saved() *figures.Run {
+	run := &figures.Run{Notes: r.notes()}
+	for _, m := range r.inOrder() {
+		for _, f := range m.Figures {
+			run.Life = append(run.Life, figures.Sample{Figure: f.Name, Shape: m.Shape, Corpus: m.Corpus, System: m.System, Value: f.Value})
+			run.Direct(f.Name, directionOf(f.Name))
+		}
+	}
+	for row, percents := range r.notWarm() {
+		median, _ := compare.Spread(percents)
+		run.NotWarm(row, median)
+	}
+	return run
 }
 
 // print prints every value, the method, and then the ratios.
@@ -161,24 +179,37 @@ func (r *lifeResults) builds() (lines []string) {
 }
 
 // doubts returns the notes of the measurements, and names the rows in which Kafka was not warm.
-func (r *lifeResults) doubts() (lines []string) {
-	var timed []string
-	shares := map[string][]float64{}
+func (r *lifeResults) doubts() []string {
+	lines := r.notes()
+	percents := r.notWarm()
+	for _, row := range slices.Sorted(maps.Keys(percents)) {
+		lines = append(lines, fmt.Sprintf("kafka, %s: its JIT compilers still took %s %% of its CPU time", row, spread(percents[row])))
+	}
+	return lines
+}
+
+func (r *lifeResults) notes() (lines []string) {
 	for _, m := range r.inOrder() {
 		for _, note := range m.Notes {
 			lines = append(lines, fmt.Sprintf("%s, %s: %s", m.System, m.subject, note))
 		}
-		if m.Compilers > 0 {
-			timed = appendNew(timed, m.Row)
-			shares[m.Row] = append(shares[m.Row], 100*m.Compilers)
-		}
-	}
-	for _, row := range timed {
-		if median, _ := compare.Spread(shares[row]); median >= 100*bench.CompilersQuiet {
-			lines = append(lines, fmt.Sprintf("kafka, %s: its JIT compilers still took %s %% of its CPU time", row, spread(shares[row])))
-		}
 	}
 	return lines
+}
+
+// notWarm returns the rows in which Kafka's JIT compilers were mostly busy, with their percentage of its CPU time in each measurement.
+func (r *lifeResults) notWarm() map[string][]float64 {
+	percents := map[string][]float64{}
+	for _, m := range r.Measurements {
+		if m.Compilers > 0 {
+			percents[m.Row] = append(percents[m.Row], 100*m.Compilers)
+		}
+	}
+	maps.DeleteFunc(percents, func(_ string, each []float64) bool {
+		median, _ := compare.Spread(each)
+		return median < 100*bench.CompilersQuiet
+	})
+	return percents
 }
 
 // printRatios prints a table for each pair of systems, with a line for each figure and a column for each shape.

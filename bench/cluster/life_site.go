@@ -16,7 +16,7 @@ import (
 const (
 	// A single Kafka is only timed where a link, a volume or the consumer is the limit, so a part of -warm-max is enough for it.
 	oneNodeWarmPart = 10
-	warmPassTime    = 8 * time.Second
+	warmPassTime    = 12 * time.Second
 )
 
 type siteKey struct {
@@ -41,10 +41,8 @@ func (l *life) prepare(ctx context.Context, t turn) (at *site, s *sample.Stream,
 		l.sites[t.site()] = at
 	}
 	at.row = t.row.name
-	if t.corpus != nil {
-		if s, err = l.stream(t.corpus, t.batching); err != nil {
-			return at, nil, err
-		}
+	if s, err = l.stream(t.corpus, t.batching); err != nil {
+		return at, nil, err
 	}
 
 	if at.nodes == nil {
@@ -145,36 +143,34 @@ func (l *life) rehearseAlone(ctx context.Context, at *site, s *sample.Stream) er
 	return err
 }
 
-// rehearse runs short forms of the rows peak and production.
+// rehearse runs short forms of the rows peak and steady, in each shape.
 func (l *life) rehearse(ctx context.Context, at *site) error {
-	lasts := min(warmPassTime, max(l.warmMax, time.Second))
-	if l.wants("peak") {
-		for _, key := range l.cases()[:len(l.shapes)] {
-			s, err := l.stream(key.corpus, key.batching)
-			if err != nil {
-				return err
-			}
-			f, err := l.newFeed(ctx, at, s, nil)
-			if err != nil {
-				return err
-			}
-			for _, producers := range l.producers {
-				if _, err := f.run(ctx, pace{producers: producers, lasts: lasts / time.Duration(len(l.shapes)*len(l.producers))}); err != nil {
-					return err
-				}
-			}
-			if err := at.discard(ctx, f.topic); err != nil {
+	lasts := min(warmPassTime, max(l.warmMax, time.Second)) / time.Duration(len(l.shapes)*(len(l.producers)+1))
+	var loads []pace
+	for _, producers := range l.producers {
+		loads = append(loads, pace{producers: producers, lasts: lasts})
+	}
+	loads = append(loads, pace{producers: 1, rate: l.rate, lasts: lasts})
+
+	for _, key := range l.cases()[:len(l.shapes)] {
+		s, err := l.stream(key.corpus, key.batching)
+		if err != nil {
+			return err
+		}
+		f, err := l.newFeed(ctx, at, s, nil)
+		if err != nil {
+			return err
+		}
+		for _, load := range loads {
+			if _, err := f.run(ctx, load); err != nil {
 				return err
 			}
 		}
+		if err := at.discard(ctx, f.topic); err != nil {
+			return err
+		}
 	}
-	if !l.wants("production") {
-		return nil
-	}
-	o := productionLoad(lasts)
-	o.ColdMemory = true
-	_, err := at.runWorkload(ctx, o)
-	return err
+	return nil
 }
 
 // discard deletes a topic, and waits until the nodes have removed it, so that they do not in another system's turn.

@@ -6,8 +6,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"millrace/bench/sample"
+	"millrace/bench/wire"
 )
 
 func TestLifeFlags(t *testing.T) {
@@ -23,7 +25,7 @@ func TestLifeFlags(t *testing.T) {
 		}
 	}
 	f("make bench-life RECORDS=")
-	f("not one of network", "-rows", "disk", "a.log")
+	f("not one of compacted", "-rows", "disk", "a.log")
 	f("not one of lz4", "-shapes", "gzip", "a.log")
 	f("needs -other", "-systems", "other", "a.log")
 	f("at least 100ms", "-age", "-1s", "a.log")
@@ -51,7 +53,7 @@ func TestARunTakesWhatIsSelectedAndNotSaved(t *testing.T) {
 	}
 	f("peak a millrace, peak b kafka, peak b millrace", "-rows", "peak")
 	f("peak a kafka, peak b kafka", "-rows", "peak", "-systems", "kafka", "-again")
-	f("production log lines millrace, production log lines kafka", "-rows", "production", "-other", "old")
+	f("steady a millrace, steady a kafka, steady b kafka, steady b millrace", "-rows", "steady", "-other", "old")
 	f("stored a other, stored b other", "-other", "old", "-systems", "other")
 }
 
@@ -94,6 +96,11 @@ func TestSavedResultsGiveTheRatios(t *testing.T) {
 		}
 	}
 
+	const want = "7 {volume figure lz4 a millrace 3} map[volume:20]"
+	if run := r.saved(); fmt.Sprint(len(run.Life), run.Life[0], run.Compilers) != want {
+		t.Errorf("bench/pages gets %+v, want %s", run, want)
+	}
+
 	if err := r.continueWith([]string{"another host"}); err == nil {
 		t.Error("a run continues one of another method")
 	}
@@ -102,5 +109,26 @@ func TestSavedResultsGiveTheRatios(t *testing.T) {
 	}
 	if _, err := loadResults(path); err == nil {
 		t.Error("a file of something else would be overwritten")
+	}
+}
+
+func TestLatencyEndsWithTheFetchThatBringsABatch(t *testing.T) {
+	at := func(millis int64) time.Time { return time.UnixMilli(millis) }
+	p := newPassages(2)
+	for round := range int64(3) {
+		p.send(0, 20*(round+1), at(100*round))
+		p.send(1, 7*(round+1), at(100*round))
+	}
+	fetch := func(millis, first, second int64) {
+		p.receive([]wire.Position{{Partition: 0, Offset: first}, {Partition: 1, Offset: second}}, at(millis))
+	}
+	fetch(0, 0, 0)
+	fetch(90, 20, 7)
+	fetch(103, 40, 7)
+	fetch(150, 40, 7)
+	fetch(205, 60, 21)
+
+	if got, want := fmt.Sprint(p.latencies(at(100))), "[3ms 5ms 5ms 105ms]"; got != want {
+		t.Errorf("the latencies are %s, want %s", got, want)
 	}
 }

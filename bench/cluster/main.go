@@ -90,7 +90,6 @@ func rows() []row {
 		{"near", clusters, distance(0).run},
 		{"partitions", []string{millrace}, (*cluster).manyPartitions},
 		{"checkpoints", []string{millrace, other}, (*cluster).checkpoints},
-		{"fsync", clusters, (*cluster).fsyncs},
 		{"cold-consumer", clusters, (*cluster).coldConsumer},
 		{"cold-replica", []string{millrace, other}, (*cluster).coldReplica},
 		{"self-healing", []string{millrace}, (*cluster).selfHealing},
@@ -153,11 +152,11 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		fmt.Fprintf(out, "\n%s (%s); %s, %d CPUs shared by all nodes and the load; Linux %s\n\n",
 			dir, host.FileSystem, host.CPU, host.CPUs, host.Kernel)
 		err = errors.Join(err, t.print(out))
+		if o.saveFile != "" {
+			err = errors.Join(err, o.save(ctx, t.saved(), host))
+		}
 		if ctx.Err() != nil {
 			return errors.New("interrupted")
-		}
-		if o.saveFile != "" {
-			err = errors.Join(err, o.save(ctx, t, host))
 		}
 	}
 	return err

@@ -30,7 +30,7 @@ type options struct {
 	rows, systems, dirs                    []string
 	settings, kafkaSettings                []string
 	rounds, repeats, megabytes, partitions int
-	long, warmMax                          time.Duration
+	long, warmMax, warmMore                time.Duration
 
 	// These apply to the rows of contestRows.
 	widths, producers []int
@@ -86,6 +86,7 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 	listFlag(flags, &o.dirs, "dirs", "directories below which data is written and removed; "+onVolumes+" models a cloud volume", nil)
 	o.brokerFlags(flags)
 	flags.DurationVar(&o.warmMax, "warm-max", 5*time.Minute, "how long a row may warm up Kafka if its JIT compilers do not become quiet")
+	flags.DurationVar(&o.warmMore, "warm-more", 5*time.Minute, "a lower -warm-max for further loads, once Kafka has had that of throughput")
 
 	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
 	flags.IntVar(&o.repeats, "repeats", 1,
@@ -174,8 +175,8 @@ func (o *options) settle() error {
 		return fmt.Errorf("-long must be between %v and %v", retentionTime, longMax)
 	case min(o.linkTime, o.latencyTime) < time.Second || max(o.linkTime, o.latencyTime) > rowTimeout/2:
 		return fmt.Errorf("-links-time and -latency-time must be between 1s and %v", rowTimeout/2)
-	case o.warmMax < 0 || o.limit < 0:
-		return errors.New("-warm-max and -limit must not be negative")
+	case min(o.warmMax, o.warmMore, o.limit) < 0:
+		return errors.New("-warm-max, -warm-more and -limit must not be negative")
 	case o.profiles != "" && !slices.Contains(o.rows, "throughput") && !slices.Contains(o.rows, "overload"):
 		return errors.New("-profile needs the row throughput or overload")
 	case o.chart != "" && !slices.Contains(o.rows, "latency"):

@@ -2,17 +2,19 @@ package main
 
 import (
 	"context"
-	"fmt"
 
 	"millrace/bench"
 )
 
 // untilWarm repeats a pass of load on Kafka until its JIT compilers are quiet, and notes in the report if they are not.
 func (c *cluster) untilWarm(pass func() (bench.JVMTime, error)) error {
-	last, err := bench.UntilWarm(c.warmMax, c.say, pass)
+	bound := c.warmMax
+	if c.warmForLoad {
+		bound = min(bound, c.warmMore)
+	}
+	last, err := bench.UntilWarm(bound, c.say, pass)
 	if err == nil && !last.Quiet() {
-		c.table.note(fmt.Sprintf("%s: %s was not warm after %v: its JIT compilers still took %.0f %% of its CPU time",
-			c.row, c.system, c.warmMax, 100*last.Share()))
+		c.table.notWarm(c.row, c.system, bound, 100*last.Share())
 	}
 	return err
 }

@@ -92,7 +92,6 @@ func parseRest(args []string) (*study, error) {
 	flags.BoolVar(&s.volumes, "volumes", os.Geteuid() == 0,
 		"run disk and replica on modelled volumes, which needs root; otherwise the figures of the device are left out")
 	flags.StringVar(&s.dir, "dir", "/var/tmp", "the directory below which data is written and removed, unless it is on a volume")
-	flags.StringVar(&s.saveFile, "save", "", saveHelp)
 
 	if err := s.parseAmongFiles(flags, args); err != nil {
 		return nil, err
@@ -186,9 +185,6 @@ func runRest(ctx context.Context, args []string, out, progress io.Writer) error 
 	err = errors.Join(err, t.print(out), t.printMeans(out, headlines()))
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
-	}
-	if s.saveFile != "" {
-		err = errors.Join(err, s.save(ctx, t.means("at rest", headlines()), compare.HostOf(s.dir)))
 	}
 	return err
 }

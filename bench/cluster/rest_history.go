@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/bench/internal/figures"
 	"millrace/bench/sample"
 	"millrace/bench/wire"
 )
@@ -23,8 +24,8 @@ func batching(name, codec string, records int) sample.Batching {
 }
 
 func singleRecords() sample.Batching { return batching("uncompressed single records", "none", 1) }
-func smallBatches() sample.Batching  { return batching("lz4, 20 a batch", "lz4", 20) }
-func largeBatches() sample.Batching  { return batching("zstd, 500 a batch", "zstd", 500) }
+func smallBatches() sample.Batching  { return batching(figures.SmallBatches, "lz4", 20) }
+func largeBatches() sample.Batching  { return batching(figures.LargeBatches, "zstd", 500) }
 
 // newHistory makes an empty topic on the first node, for an idempotent producer. Its records stay plain until setAge.
 func (c *cluster) newHistory(ctx context.Context, s *sample.Stream, partitions int) (*sample.History, error) {

@@ -94,24 +94,3 @@ func geometricMean(values []float64) float64 {
 	}
 	return mean
 }
-
-// means returns a table with a figure "LOAD: SUBJECT" for each subject. Its values are the geometric means of each repeat.
-func (t *table) means(load string, subjects []string) *table {
-	means := &table{systems: t.systems, notes: t.notes, progress: io.Discard}
-	for _, subject := range subjects {
-		corpora := slices.DeleteFunc(slices.Clone(t.figures), func(figure string) bool { return subjectOf(figure) != subject })
-		for _, system := range t.systems {
-			for repeat := 0; len(corpora) > 0; repeat++ {
-				if slices.ContainsFunc(corpora, func(figure string) bool { return len(t.rounds[cell{figure, system}]) <= repeat }) {
-					break
-				}
-				var values []float64
-				for _, figure := range corpora {
-					values = append(values, t.rounds[cell{figure, system}][repeat])
-				}
-				means.add(load+": "+subject, system, geometricMean(values))
-			}
-		}
-	}
-	return means
-}

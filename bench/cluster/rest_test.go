@@ -54,10 +54,4 @@ func TestMeansAreGeometricAndOfAllCorpora(t *testing.T) {
 	if got := strings.Join(strings.Fields(out.String()), " "); err != nil || !strings.HasSuffix(got, "MILLRACE OTHER disk 0.2 -") {
 		t.Errorf("%v\n%s", err, &out)
 	}
-
-	means := figures.means("at rest", []string{"disk", "replay"})
-	got := fmt.Sprint(means.figures, means.text(cell{"at rest: disk", kafka}), " ", means.text(cell{"at rest: disk", other}))
-	if want := "[at rest: disk]31.6 -"; got != want {
-		t.Errorf("the saved means are %q, want %q", got, want)
-	}
 }

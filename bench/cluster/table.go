@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"millrace/bench/compare"
 )
@@ -18,6 +19,8 @@ type table struct {
 	paired   []string // The figures whose n-th values were all measured in the same repeat.
 	notes    []string
 	rounds   map[cell][]float64
+
+	compilers map[string]float64 // see figures.Run
 }
 
 type cell struct{ figure, system string }
@@ -45,6 +48,15 @@ func (t *table) note(text string) {
 	if !slices.Contains(t.notes, text) {
 		t.notes = append(t.notes, text)
 	}
+}
+
+// notWarm notes the percentage of its CPU time that Kafka's JIT compilers took when a warm-up of a row ended.
+func (t *table) notWarm(row, system string, after time.Duration, percent float64) {
+	t.note(fmt.Sprintf("%s: %s was not warm after %v: its JIT compilers still took %.0f %% of its CPU time", row, system, after, percent))
+	if t.compilers == nil {
+		t.compilers = map[string]float64{}
+	}
+	t.compilers[row] = max(t.compilers[row], percent)
 }
 
 func (t *table) print(out io.Writer) error {

@@ -114,7 +114,7 @@ func (k *contest) warmForThroughput(c *cluster, ctx context.Context) error {
 	if c.warmForLoad {
 		return nil
 	}
-	c.warmForLoad = true
+	defer func() { c.warmForLoad = true }()
 	return c.untilWarm(func() (used bench.JVMTime, err error) {
 		for _, s := range k.shapes()[:len(k.producers)] {
 			var begin, end bench.JVMTime

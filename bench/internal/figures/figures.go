@@ -13,9 +13,27 @@ type Run struct {
 	Setup Setup    `json:"setup"`
 	Kafka string   `json:"kafka,omitempty"` // Its version and its Java's, if it took part.
 	Notes []string `json:"notes,omitempty"`
+	// Compilers has the rows in which Kafka was not warm, with the percentage of its CPU time that its JIT compilers took.
+	Compilers map[string]float64 `json:"compilers,omitempty"`
+
 	// Values has each repeat's value, by figure and then by system.
-	Values map[string]map[string][]float64 `json:"values"`
+	Values map[string]map[string][]float64 `json:"values,omitempty"`
+	// Life has the values of bench-life, in the order of a record's life.
+	Life []Sample `json:"life,omitempty"`
+	// Better has the direction of each figure of both kinds.
+	Better map[string]Direction `json:"better"`
 }
+
+// Direction says which values of a figure are better.
+type Direction string
+
+// The directions.
+const (
+	Unknown Direction = ""
+	More    Direction = "more"
+	Less    Direction = "less"
+	Neither Direction = "neither" // The figure only helps to explain others.
+)
 
 // Setup is what the runs on one page must have in common.
 type Setup struct {
@@ -45,16 +63,39 @@ func Load(path string) (*Run, error) {
 	return r, nil
 }
 
-// Add takes over the setup, the notes and the values of another run.
+// Add takes over the setup and all that was measured of another run.
 func (r *Run) Add(other *Run) {
 	r.Setup = other.Setup
 	r.Kafka = cmp.Or(other.Kafka, r.Kafka)
 	r.Notes = append(r.Notes, other.Notes...)
+	r.Life = append(r.Life, other.Life...)
+	for row, percent := range other.Compilers {
+		r.NotWarm(row, percent)
+	}
+	for figure, better := range other.Better {
+		r.Direct(figure, better)
+	}
 	for figure, bySystem := range other.Values {
 		for system, values := range bySystem {
 			r.Append(figure, system, values)
 		}
 	}
+}
+
+// NotWarm adds a row to Compilers.
+func (r *Run) NotWarm(row string, percent float64) {
+	if r.Compilers == nil {
+		r.Compilers = map[string]float64{}
+	}
+	r.Compilers[row] = percent
+}
+
+// Direct sets the direction of a figure.
+func (r *Run) Direct(figure string, better Direction) {
+	if r.Better == nil {
+		r.Better = map[string]Direction{}
+	}
+	r.Better[figure] = better
 }
 
 // Append adds further repeats of a figure.
