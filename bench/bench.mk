@@ -44,30 +44,37 @@ bench-rest: build
 	CGO_ENABLED=0 $(GO) run ./bench/cluster rest $(ARGS)
 
 # A record's bytes and costs from its producer to its replay, as ratios to Apache Kafka's. It needs root. RECORDS names files of records,
-# ARGS=-quick takes about 20 minutes, and ARGS=-help lists the options. A run continues the one before it.
+# ARGS=-quick takes about half an hour, and ARGS=-help lists the options. A run continues the one before it.
 .PHONY: bench-life
 bench-life: build
 	CGO_ENABLED=0 $(GO) run ./bench/cluster life $(ARGS) $(RECORDS)
 
-# Measures what docs/reference/performance.md and the README show, and writes their tables and the chart. It needs root and a quiet host.
-# RECORDS names the files of records for compression at rest.
-FIGURES     := bench-results/figures
+# Measures what docs/reference/performance.md and the README show, and writes their tables. It needs root and a quiet host, for about an
+# hour on two cores. RECORDS names the files of records. Each build has a directory of figures, and takes only the steps that this lacks.
+FIGURES     ?= bench-results/figures/$(shell sha256sum bin/millrace | cut -c1-8)
 FIGURES_DIR ?= /var/tmp
-MEASURE      = CGO_ENABLED=0 $(GO) run ./bench/cluster -dirs $(FIGURES_DIR) -systems millrace,kafka
+STEPS       ?= life cluster one-broker one-broker-fsync volume failover
+BESIDE_KAFKA = -dirs $(FIGURES_DIR) -systems millrace,kafka
+
+STEP_life             = life -quick -dir $(FIGURES_DIR) -results $(@D)/life.results -rows stored,steady,peak,fast,link,slow \
+	-producers 8,32 -peak-time 2s -warm-max 5m $(RECORDS)
+STEP_cluster          = $(BESIDE_KAFKA) -rows throughput,fsync,overload -warm-max 5m -warm-more 30s -repeats 2 -mb 600 \
+	-throughput-partitions 100 -producers 8,32 -overload-producers 8 -long 70s
+STEP_one-broker       = $(BESIDE_KAFKA) -rows one-broker -warm-max 90s -repeats 2
+STEP_one-broker-fsync = $(BESIDE_KAFKA) -rows one-broker-fsync -warm-max 40s
+STEP_volume           = $(BESIDE_KAFKA) -rows cold-consumer,saturated-wide -warm-max 30s
+STEP_failover         = $(BESIDE_KAFKA) -rows kill,freeze,stop,catchup,partitions -mb 600
+
 .PHONY: bench-figures
 bench-figures: build
 	@test -n '$(RECORDS)' || { echo 'name files of records, as for bench-rest: make bench-figures RECORDS=DIR' >&2; exit 2; }
-	rm -rf $(FIGURES) && mkdir -p $(FIGURES)
-	CGO_ENABLED=0 $(GO) run ./bench/cluster rest -dir $(FIGURES_DIR) -save $(FIGURES)/rest.json -rows disk $(RECORDS)
-	CGO_ENABLED=0 $(GO) run ./bench/cluster life -dir $(FIGURES_DIR) -results $(FIGURES)/life.results -save $(FIGURES)/life.json \
-		-rows production,fast,slow -shapes lz4 $(RECORDS)
-	$(MEASURE) -save $(FIGURES)/load.json -rows throughput,overload,latency -warm-max 4m -repeats 2 -mb 600 \
-		-throughput-partitions 100 -overload-producers 8,32 -latency-time 20s -chart $(FIGURES)/latency.svg
-	$(MEASURE) -save $(FIGURES)/one-broker.json -rows one-broker,one-broker-fsync -warm-max 6m -repeats 3
-	$(MEASURE) -save $(FIGURES)/production.json -rows production,catchup,fsync -warm-max 12m -long 200s -repeats 2 -part 1 -part 2
-	$(MEASURE) -save $(FIGURES)/faults.json -rows kill,freeze,stop,partitions,cold-consumer,saturated-wide -warm-max 90s
+	$(MAKE) --keep-going --jobs=1 $(addprefix $(FIGURES)/,$(STEPS:=.done))
 	$(GO) run ./bench/pages $(FIGURES) README.md docs/reference/performance.md
-	cp $(FIGURES)/latency.svg docs/images
+
+%.done:
+	@mkdir -p $(@D) && date
+	CGO_ENABLED=0 $(GO) run ./bench/cluster $(STEP_$(*F)) -save $*.json
+	@touch $@
 
 # Each fork of the hot path against the same broker without it. ARGS=-help lists the options.
 .PHONY: bench-forks
