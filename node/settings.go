@@ -47,26 +47,31 @@ func (n *Node) DescribeTopic(t *cluster.Topic) []config.Entry {
 }
 
 // DescribeBroker returns every setting of a broker. Where it sets no min.insync.replicas or default.replication.factor, they
-// are those that a new topic gets.
+// are those of the cluster as it is now.
 func (n *Node) DescribeBroker(settings *config.Resolver) []config.Entry {
 	entries := settings.DescribeBroker(true /* own */)
-	if e := config.Find(entries, config.MinInsyncReplicas); n.Clustered() && e.Source == config.SourceDefault {
-		e.Apply(strconv.Itoa(n.MinISR(&cluster.Topic{})))
+	if !n.Clustered() {
+		return entries
 	}
-	if e := config.Find(entries, "default.replication.factor"); n.Clustered() && e.Source == config.SourceDefault {
-		e.Apply(strconv.Itoa(int(n.NewTopic("").ReplicationFactor)))
+
+	factor := int(n.NewTopic("").ReplicationFactor)
+	if e := config.Find(entries, config.MinInsyncReplicas); e.Source == config.SourceDefault {
+		e.Apply(strconv.Itoa(n.Image().DefaultMinISR(factor)))
+	}
+	if e := config.Find(entries, "default.replication.factor"); e.Source == config.SourceDefault {
+		e.Apply(strconv.Itoa(factor))
 	}
 	return entries
 }
 
-// MinISR returns the min.insync.replicas of a topic's first partition in a cluster. A topic without partitions stands for a new one
-// with the default replication factor.
+// MinISR returns the min.insync.replicas of a topic in a cluster. If its partitions differ, it is the highest, so that a tool which
+// sets it weakens none. A topic without partitions stands for a new one with the default replication factor.
 func (n *Node) MinISR(t *cluster.Topic) int {
 	minISR := n.Image().MinISR(t)
 	if len(t.Partitions) == 0 {
 		return minISR.For(int(n.NewTopic(t.Name).ReplicationFactor))
 	}
-	return minISR.Of(&t.Partitions[0])
+	return minISR.Highest(t)
 }
 
 // ShareConfig returns the effective settings of a share group. It takes some microseconds and allocates; the result is valid

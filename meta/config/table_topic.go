@@ -273,7 +273,8 @@ func topicReplication() []*Definition {
 		withSynonym("min.insync.replicas", numbered("min.insync.replicas", Int, "1", 1,
 			"The minimum number of in-sync replicas for a produce request with acks=all to be accepted. "+
 				"With fewer, the high watermark does not advance either. A value above the replication factor is treated as "+
-				"the replication factor. Unless it is set, it is 2 with three or more replicas.")),
+				"the replication factor. Unless it is set, it is 2 with three or more replicas. "+
+				"Where such topics exist, brokers describe their default as 2; setting that there also binds topics with two replicas.")),
 		{Name: "unclean.leader.election.enable", Type: Bool, Default: "false", Synonyms: same("unclean.leader.election.enable"),
 			Doc: "Whether an out-of-sync replica may become leader when no other is left. " +
 				"Acknowledged records that it lacks are then lost."},

@@ -51,3 +51,14 @@ func TestN190ThreeNodesAtTheirDefaultsRefuseAcksAllWithOneCopy(t *testing.T) {
 	chosen.Write(leader, "one copy, where a minimum of 1 is set")
 	bt.Require(t, "acks=all with one copy of three", three.Produce(leader, -1, "one copy"), error(kerr.NotEnoughReplicas))
 }
+
+func TestSettingTheMinimumThatABrokerDescribesKeepsTwoCopiesOfThree(t *testing.T) {
+	t.Parallel()
+	c := bt.StartCluster(t, 3, "default.replication.factor=1")
+	o, topic := operated{t, c}, c.NewTopic(t, nil, []int32{1, 2, 3})
+	described := bt.Dial(t, c.Node(1).Addr).DescribeConfigs(kmsg.ConfigResourceTypeBroker, "1", []string{"min.insync.replicas"})
+
+	o.cli(0, "config set brokers min.insync.replicas="+*described.Configs[0].Value)
+	bt.Eventually(t, "the setting applies", func() bool { return o.minISR(topic.Name) != "2 DEFAULT_CONFIG" })
+	bt.Want(t, "the topic's minimum", o.minISR(topic.Name), "2 DYNAMIC_DEFAULT_BROKER_CONFIG")
+}
