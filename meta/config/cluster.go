@@ -39,7 +39,7 @@ type Cluster struct {
 	LeaderImbalanceCheck time.Duration
 	ShutdownWait         time.Duration
 
-	ReplicaFetchBytes int // replica.fetch.max.bytes if it is set, and otherwise 0
+	ReplicaFetchBytes int // replica.fetch.max.bytes if it is above its default, and otherwise 0
 
 	PlainReplication    bool // ReplicationEncryption is false.
 	CompressReplication bool // ReplicationCompression is zstd.
@@ -140,8 +140,9 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		PlainReplication:     !p.value(ReplicationEncryption).Bool,
 		CompressReplication:  p.compressesReplication(),
 	}
-	if p.isSet("replica.fetch.max.bytes") {
-		c.ReplicaFetchBytes = int(p.number("replica.fetch.max.bytes"))
+	const fetchBytes = "replica.fetch.max.bytes"
+	if n := p.number(fetchBytes); n > BrokerDefinition(fetchBytes).defaultValue().Number { // Every link gets the default anyway.
+		c.ReplicaFetchBytes = int(n)
 	}
 	if c.Enabled {
 		c.Addresses = p.peerAddresses()

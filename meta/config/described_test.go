@@ -40,7 +40,7 @@ func spellOut(random *rand.Rand, configs map[string]string, entries []Entry) map
 }
 
 // inForce returns t without the distinction that Topic keeps for a cluster, whose minimum follows each topic's replication factor unless
-// it is set. No one value of a broker's setting stands for that.
+// it is set. TestSettingTheDescribedMinISRWeakensNoTopic in meta/cluster covers that.
 func inForce(t *Topic) *Topic {
 	t = new(*t)
 	t.MinInsyncReplicas = max(t.MinInsyncReplicas, 1)
@@ -89,36 +89,113 @@ func TestSettingWhatIsDescribedChangesNoTopic(t *testing.T) {
 	}
 }
 
-func TestSettingWhatIsDescribedChangesNoBroker(t *testing.T) {
-	f := func(given map[string]string) {
+// respelled returns a broker, and the same one with all that it describes added to its settings. A cluster's node has joined.
+func respelled(t *testing.T, given map[string]string) (before, after *Broker) {
+	t.Helper()
+	start := func(settings map[string]string) *Broker {
 		t.Helper()
-		before, spelled := mustBroker(t, given), maps.Clone(given)
-		for _, e := range NewResolver(before, nil, nil).DescribeBroker(true) {
-			if !e.Null && !e.Sensitive && e.Listed() {
-				spelled[e.Name] = e.Value
-			}
+		b, err := ParseBroker(settingsOf(settings))
+		if err != nil {
+			t.Fatalf("with %v: %v", given, err)
 		}
-		after := mustBroker(t, spelled)
-
-		// Unless they are set, these follow the cluster, the host or the topics, as their descriptions say. No one value stands for that.
-		for _, b := range []*Broker{before, after} {
-			b.NodeIDSet, b.ReplicationFactorSet, b.AdminListenSet, b.ProduceDecodedSet = false, false, false, false
-			b.MQTT.PacketBytesSet = false
-			b.Cluster.ReplicaFetchBytes = 0
-			b.Topic = inForce(b.Topic)
-
-			// The broker does not act on these.
-			b.MetadataSetting = Setting{}
-			b.Notices = nil
-			if !b.Cluster.Enabled {
-				b.Cluster = Cluster{}
-			}
+		if b.Cluster.Enabled {
+			return b.AsNode(7, "127.0.0.1")
 		}
-		if names := differingFields(before, after); names != nil {
-			t.Errorf("with %v, these change: %v", given, names)
+		return b
+	}
+
+	before, spelled := start(given), maps.Clone(given)
+	for _, e := range NewResolver(before, nil, nil).DescribeBroker(true) {
+		if !e.Null && !e.Sensitive && e.Listed() {
+			spelled[e.Name] = e.Value
 		}
 	}
-	f(map[string]string{"listeners": "PLAINTEXT://:9092"})
-	f(map[string]string{"listeners": "PLAINTEXT://:9092", MemoryLimit: "536870912", "log.retention.hours": "1"})
-	f(map[string]string{"node.id": "1", "listeners": "PLAINTEXT://127.0.0.1:9092,PEER://127.0.0.1:9093", bootstrapServers: "127.0.0.1:9093"})
+	return before, start(spelled)
+}
+
+// actedOn returns a broker's settings without what cannot change its behaviour, and without the two defaults that follow the cluster.
+func actedOn(b *Broker) *Broker {
+	b = new(*b)
+	b.RingBytesMin = b.GivenRingBytesMin()
+	b.AdminListenSet = b.AdminListenSet && b.KRaft
+	b.NodeIDSet = false // The id is the one in the data directory either way.
+	b.MetadataSetting = Setting{}
+	b.Notices = nil
+	if !b.Cluster.Enabled {
+		b.Cluster = Cluster{}
+	}
+
+	// Clients read these as numbers, so a node describes those of the cluster as it is. Once set, they stay when the cluster grows.
+	b.ReplicationFactorSet = false
+	b.Topic = inForce(b.Topic)
+	return b
+}
+
+func TestSettingWhatIsDescribedChangesNoBroker(t *testing.T) {
+	layouts := []map[string]string{
+		{},
+		{"listeners": "PLAINTEXT://:9092"},
+		{"listeners": "PLAINTEXT://127.0.0.1:9092,PEER://127.0.0.1:9093", bootstrapServers: "127.0.0.1:9093"},
+		{ // like the file that comes with Kafka
+			processRoles: "broker,controller", "node.id": "7", "controller.quorum.bootstrap.servers": "localhost:9093",
+			"listeners": "PLAINTEXT://:9092,CONTROLLER://:9093", controllerListeners: "CONTROLLER",
+			"advertised.listeners": "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093", "log.dirs": "/logs",
+			"offsets.topic.replication.factor": "1", "transaction.state.log.min.isr": "1", "log.retention.hours": "168",
+		},
+	}
+	additions := []map[string]string{
+		{MemoryLimit: "536870912"},
+		{MemoryLimit: "134217728"},
+		{"log.retention.hours": "1"},
+		{"message.max.bytes": "80000000"},
+		{"socket.request.max.bytes": "500000000"},
+		{"queued.max.request.bytes": "-1"},
+		{"millrace.mqtt.listeners": "127.0.0.1:1883"},
+		{"millrace.mqtt.packet.bytes.max": "1048576", "millrace.io.ring.bytes.min": "65536"},
+		{TierURL: "file:///tier"},
+		{heartbeatInterval: "1000"},
+		{"authorizer.class.name": StandardAuthorizer},
+		{ReplicationCompression: "zstd"},
+	}
+
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		given := maps.Clone(layouts[random.IntN(len(layouts))])
+		for range random.IntN(5) {
+			maps.Copy(given, additions[random.IntN(len(additions))])
+		}
+
+		before, after := respelled(t, given)
+		if before.settings["millrace.produce.decoded.bytes.max"].Origin == derivedFrom+MemoryLimit {
+			after.ProduceDecodedSet = false // TestDecodedLimitThatMemoryHasLoweredIsDescribed has the reason.
+		}
+		if given["listeners"] == "" && after.Listeners[0].AdvertisedHost == "127.0.0.1" {
+			after.Listeners[0].AdvertisedHost = "localhost" // The default listener is advertised by the name of its address.
+		}
+		if names := differingFields(actedOn(before), actedOn(after)); names != nil {
+			t.Fatalf("with %v, these change: %v", given, names)
+		}
+	}
+}
+
+func TestSettingWhatIsDescribedRefusesNoLargeMessage(t *testing.T) {
+	_, after := respelled(t, map[string]string{})
+	if got := after.DecodedLimit(&Topic{MessageBytesMax: 80_000_000}).Bytes; got != 80_000_000 {
+		t.Errorf("a topic that takes 80 MB takes %d bytes of compressed records", got)
+	}
+	if got := after.MQTTPacketLimit(5_000_000); got < 5_000_000 {
+		t.Errorf("a topic that takes 5 MB takes MQTT packets of %d bytes", got)
+	}
+}
+
+// Without a value, the limit would return to its default beside the described request queue, and raise that beyond its part of the
+// memory. With one, it no longer grows with a topic's max.message.bytes; it still admits what fits into a request uncompressed.
+func TestDecodedLimitThatMemoryHasLoweredIsDescribed(t *testing.T) {
+	before, after := respelled(t, map[string]string{MemoryLimit: "134217728"})
+	if after.QueuedRequestBytesMax != before.QueuedRequestBytesMax {
+		t.Errorf("the request queue has %d bytes, and had %d", after.QueuedRequestBytesMax, before.QueuedRequestBytesMax)
+	}
+	if got := after.DecodedLimit(&Topic{MessageBytesMax: 80_000_000}).Bytes; got != int64(before.RequestBytesMax) {
+		t.Errorf("a batch may have %d bytes, and a request %d", got, before.RequestBytesMax)
+	}
 }

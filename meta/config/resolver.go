@@ -302,7 +302,7 @@ func (r *Resolver) DescribeBroker(own bool) []Entry {
 		if !ok && (d.Name == "node.id" || d.Name == "broker.id") { // They mean the same, and tools read either.
 			add(r.nodeID(d.Name))
 		}
-		add(d.defaultFor(r.clustered), !d.Null, SourceDefault)
+		add(d.defaultFor(r.clustered), !d.Null && !r.adapts(d.Name), SourceDefault)
 
 		e := d.entry(synonyms)
 		if len(synonyms) > 0 {
@@ -322,6 +322,19 @@ func (r *Resolver) DescribeBroker(own bool) []Entry {
 	clusterWide := &Resolver{dynamicAll: r.dynamicAll, unmigrated: r.unmigrated}
 	entries = clusterWide.describeCompression(entries, nil, SourceDynamicDefaultBroker)
 	return slices.DeleteFunc(entries, func(e Entry) bool { return e.Source != SourceDynamicDefaultBroker })
+}
+
+// adapts reports whether a setting follows the topics or the host unless it is set. Any value would end that, also the one in the table,
+// so it is described without a default.
+func (r *Resolver) adapts(name string) bool {
+	switch name {
+	case "millrace.produce.decoded.bytes.max", "millrace.mqtt.packet.bytes.max", "millrace.io.ring.bytes.min":
+		return true
+	case adminListen: // A KRaft node takes a free port if the default is in use.
+		_, kraft := r.static[processRoles]
+		return kraft
+	}
+	return false
 }
 
 // nodeID returns the value that node.id or broker.id takes from the other name, if any.

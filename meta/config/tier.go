@@ -137,6 +137,9 @@ func (p *brokerParser) tier() Tier {
 		p.fault(tierEnable, "is false, but "+TierURL+" names a store: leave one of them out")
 	case t.URL != "":
 		t.Enabled = true
+		if !p.isSet(tierEnable) { // Its default would be untrue, and refused if a tool set it.
+			p.settings[tierEnable] = Setting{Value: "true", Origin: derivedFrom + TierURL}
+		}
 		if err := t.parseURL(); err != nil {
 			p.fault(TierURL, err.Error())
 		}
