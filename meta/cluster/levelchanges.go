@@ -2,7 +2,8 @@ package cluster
 
 import "fmt"
 
-// ChangesBetween describes the defaults that change when the feature level is raised.
+// ChangesBetween describes the defaults that change when the feature level is raised. The texts must hold for every release that
+// serves at the level: `cluster upgrade` also raises that of older nodes.
 func ChangesBetween(from, to Level) (changes []string) {
 	for _, c := range []struct {
 		level Level
@@ -11,7 +12,7 @@ func ChangesBetween(from, to Level) (changes []string) {
 		{LevelSafeAcks, "Where nobody has set min.insync.replicas, it is 2 for topics with three or more replicas. " +
 			"With one replica left in sync, they refuse acks=all, and consumers get no new records."},
 		{LevelSafeAcks, "Where only one replica is in sync, as on a single broker, acks=all and MQTT's acknowledgements wait " +
-			"for an fsync, unless millrace.acks.fsync is false."},
+			"for an fsync. On 0.10.0, setting flush.messages or flush.ms turns that off; from 0.11.0, only millrace.acks.fsync=false does."},
 		{LevelCompression, "Records are compressed on the disk after five minutes, also those that are there already, unless " +
 			"millrace.compress.after.ms is set. retention.bytes counts compressed bytes, and so keeps more records."},
 		{LevelUnpack, "compression.type replaces millrace.keep.compressed, which can leave the nodes' settings afterwards. " +
