@@ -81,7 +81,7 @@ func (v *view) previewReset(p *parameters) (any, error) {
 	id := escape.ParseID(p.text("id"))
 	ctx, cancel := context.WithTimeout(p.ctx, previewTimeout)
 	defer cancel()
-	committed := v.committedIn(ctx, id, t)
+	committed := v.committedIn(ctx, id, t, numbers)
 	out := resetPreview{
 		Rows: []resetRow{}, Skipped: []int32{}, Members: len(v.Kafka.Groups().GroupMembers(id)), PartitionsLeft: left, TopicID: idOf(t),
 	}
@@ -99,17 +99,16 @@ func (v *view) previewReset(p *parameters) (any, error) {
 	return out, nil
 }
 
-// committedIn returns a group's offsets in a topic, or a share group's start offsets.
-func (v *view) committedIn(ctx context.Context, group string, t *cluster.Topic) map[int32]*int64 {
+// committedIn returns a group's offsets in a topic, or a share group's start offsets in the partitions numbers, which are sorted.
+func (v *view) committedIn(ctx context.Context, group string, t *cluster.Topic, numbers []int32) map[int32]*int64 {
 	committed := map[int32]*int64{}
 	v.Kafka.Groups().GroupStore().EachOffset(group, func(topic model.TopicID, number int32, offset int64) {
 		if topic == t.ID {
 			committed[number] = &offset
 		}
 	})
-	queues, _ := v.Kafka.Queues(ctx, []string{group}, census.LagsMax)
-	for _, q := range queues {
-		if q.Topic == t.Name && census.Measured(&q) {
+	for _, q := range v.Kafka.QueuesIn(ctx, group, t.ID, numbers) {
+		if census.Measured(&q) {
 			committed[q.Partition] = &q.Start
 		}
 	}
@@ -242,8 +241,9 @@ func (v *view) checkUnchanged(ctx context.Context, group string, t *cluster.Topi
 
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
-	committed := v.committedIn(ctx, group, t)
-	for _, number := range slices.Sorted(maps.Keys(shown)) {
+	numbers := slices.Sorted(maps.Keys(shown))
+	committed := v.committedIn(ctx, group, t, numbers)
+	for _, number := range numbers {
 		if then, now := offsetText(shown[number]), offsetText(committed[number]); then != now {
 			return refusef(http.StatusConflict, "the offset in partition %d has changed from %s to %s, so nothing was reset: preview again",
 				number, then, now)

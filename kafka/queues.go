@@ -24,15 +24,31 @@ type Queue struct {
 // list is sorted by group, topic and partition; groups of other kinds have no entries. A partition whose leader does not answer
 // before ctx is done is Unknown.
 func (s *Server) Queues(ctx context.Context, groups []string, most int) (list []Queue, left int) {
+	return s.queuesWhere(ctx, groups, most, func(model.ShardID) bool { return true })
+}
+
+// QueuesIn is Queues for some partitions of one topic, which must be sorted. It leaves none out, however many others the group has.
+func (s *Server) QueuesIn(ctx context.Context, group string, topic model.TopicID, partitions []int32) []Queue {
+	list, _ := s.queuesWhere(ctx, []string{group}, len(partitions), func(id model.ShardID) bool {
+		_, listed := slices.BinarySearch(partitions, id.Partition)
+		return id.Topic == topic && listed
+	})
+	return list
+}
+
+func (s *Server) queuesWhere(ctx context.Context, groups []string, most int, wanted func(model.ShardID) bool) (list []Queue, left int) {
 	image := s.node.Image()
 	var refs []delivery.Ref
 	for _, id := range groups {
 		for _, e := range s.o.Groups.SharePartitions(id) {
-			if t := image.TopicByID(e.Topic); t != nil && len(list) == most {
+			shard := model.ShardID{Topic: e.Topic, Partition: e.Partition}
+			switch t := image.TopicByID(e.Topic); {
+			case t == nil || !wanted(shard):
+			case len(list) == most:
 				left++
-			} else if t != nil {
+			default:
 				list = append(list, Queue{Group: id, Topic: t.Name, Partition: e.Partition})
-				refs = append(refs, delivery.Ref{Group: id, ID: model.ShardID{Topic: e.Topic, Partition: e.Partition}})
+				refs = append(refs, delivery.Ref{Group: id, ID: shard})
 			}
 		}
 	}

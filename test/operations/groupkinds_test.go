@@ -44,6 +44,32 @@ func TestAdminShowsAndResetsQueues(t *testing.T) {
 	wantPost(t, b, "/api/group/delete", `{"id":"q"}`, 200, "")
 }
 
+// A node examines at most 20,000 share-partitions for one answer.
+func TestPreviewsOfAQueueWithMorePartitionsThanAreExamined(t *testing.T) {
+	bt.Long(t)
+	b := startWithPage(t, map[string]string{"millrace.admin.write": "true"})
+	c, last := bt.Dial(t, b.Addr), map[string]int32{"wide": 19_999, "narrow": 0}
+	add := func(name string) { // A start offset in one partition gives the group all of the topic's.
+		c.MustProduce(b.CreateTopic(t, name, last[name]+1, nil), last[name], bt.Numbered(0, 3))
+		bt.Want(t, "alter", c.AlterShareOffset("q", name, last[name], 2), bt.ErrNone)
+	}
+
+	const deletion = "/api/topic/deletion?name=wide&partition=0&before=-1"
+	add("wide")
+	awaitText(t, b, deletion, `"complete":true`)
+	add("narrow")
+	awaitText(t, b, deletion, `"complete":false`)
+
+	// One of the two last partitions lies beyond the limit. A reset finds both start offsets, and notices when they change.
+	for name, p := range last {
+		preview := fmt.Sprintf("/api/group/reset?id=q&topic=%s&partitions=%d&to=shift&value=-1", name, p)
+		awaitText(t, b, preview, `"current":2,"offset":1,.*"skipped":\[\]`)
+		reset := fmt.Sprintf(`{"id":"q","topic":%q,"offsets":{"%d":1},"current":{"%[2]d":2}}`, name, p)
+		wantPost(t, b, "/api/group/reset", reset, 200, "")
+		wantPost(t, b, "/api/group/reset", reset, 409, "has changed from 2 to")
+	}
+}
+
 func TestQueueThatNobodyFetchesHasLag(t *testing.T) {
 	b := startWithPage(t, nil)
 	topic := b.CreateTopic(t, "jobs", 1, nil)
