@@ -14,6 +14,9 @@ import (
 // quarantined or damaged shard, whose files are kept under another name. Leases keep their bytes. A crash leaves the old
 // log, an empty one or, if it was damaged, a quarantined shard. Evidence does not report a reset, so the replica must have
 // left the ISR before. It blocks.
+//
+// The empty log that a crash leaves may begin at 0. A follower is then told to start over again, and gets the start and the producers
+// together. A leader, which resets only to continue the object store, finds its log short and does that again before it serves.
 func (sh *Shard) Reset(start int64) error { return sh.reset(start, deletedSuffix, nil) }
 
 // ResetDiverged is Reset for a log whose records may exist nowhere else. Its files are kept under another name.
