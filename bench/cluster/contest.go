@@ -39,6 +39,7 @@ func contestRows() []contestRow {
 		{name: "one-broker-fsync", systems: []string{millrace, kafka}, oneNode: true, fsyncs: true, run: (*contest).oneBrokerWithFsync},
 		{name: "throughput", systems: sides, run: (*contest).throughput},
 		{name: "fsync", systems: []string{millrace, other, kafka}, run: (*contest).fsyncs},
+		{name: "catchup", systems: sides, run: (*contest).catchUp},
 		{name: "kafka-tools", systems: sides, run: (*contest).kafkaTools},
 		{name: "links", systems: []string{millrace, compressed}, racks: "abc", run: (*contest).links},
 		// These come last, since Kafka's nodes keep the priority that they get there.

@@ -103,6 +103,11 @@ func (c *cluster) runWorkload(ctx context.Context, o bench.Options) ([]*bench.Fi
 	return result.Parts, nil
 }
 
+func (k *contest) catchUp(ctx context.Context) error {
+	k.alternate(ctx, "catchup", []phase{(*cluster).catchUp})
+	return nil
+}
+
 // catchUp adds a replica rather than restarting one, so that the time to start is not counted.
 func (c *cluster) catchUp(ctx context.Context) error {
 	bytes, err := c.payload()
@@ -136,6 +141,6 @@ func (c *cluster) catchUp(ctx context.Context) error {
 	if err := c.awaitISR(ctx, topic, 3); err != nil {
 		return err
 	}
-	c.report("a new replica catches up: MB/s", float64(c.megabytes)/time.Since(began).Seconds())
-	return nil
+	c.reportPaired("a new replica catches up: MB/s", float64(c.megabytes)/time.Since(began).Seconds())
+	return c.deleteTopic(ctx, topic)
 }

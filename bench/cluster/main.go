@@ -85,7 +85,6 @@ func rows() []row {
 		{"transactions", all, (*cluster).transactions},
 		{"commits", clusters, (*cluster).commits},
 		{"cpu", append([]string{single}, secured...), (*cluster).produceCost},
-		{"catchup", secured, (*cluster).catchUp},
 		{"distant", clusters, distance(distantRoundTrip).run},
 		{"near", clusters, distance(0).run},
 		{"partitions", []string{millrace}, (*cluster).manyPartitions},
