@@ -94,6 +94,10 @@ func (t *dirtyThrottle) holdLocked(sh *Shard) bool {
 		}
 	}
 
+	if s := sh.active; s != nil {
+		s.suspendPadding(s.tail) // The disk is the limit, and would have to write the zeros as well.
+	}
+
 	sh.throttled = true
 	t.store.metrics.ThrottledWrites.Add(1)
 	t.held = append(t.held, sh)

@@ -10,10 +10,13 @@ import (
 // mistaking the failed write for a valid append.
 const tailGuard = 128
 
-// unpaddedBytes is how much is written without padding after an append that waits for an fsync, since the next one may be near.
+// unpaddedBytes is how much is written without padding after an append has waited for an fsync or for writeback. The next wait may be near.
 const unpaddedBytes = 16 * ondisk.PaddingBytes
 
 var zeros [ondisk.PaddingBytes]byte
+
+// suspendPadding turns padding off for unpaddedBytes from a position on. Only the shard's writer calls it.
+func (s *segment) suspendPadding(position int64) { s.unpaddedEnd = position + unpaddedBytes }
 
 // zerosBehind returns the number of zero bytes to write after a part of c.
 func (p *part) zerosBehind(c *bundle) int64 {

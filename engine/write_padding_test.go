@@ -6,6 +6,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"millrace/diskio"
 	"millrace/diskio/disktest"
@@ -166,4 +167,38 @@ func TestNoPaddingSoonAfterAnAppendThatWaitsForAnFsync(t *testing.T) {
 	if r.put(valueOfSize(70_000)); !padded() {
 		t.Error("a later append is not padded")
 	}
+}
+
+func TestNoPaddingSoonAfterAWaitForWriteback(t *testing.T) {
+	confine := func(o *Options) {
+		o.Thresholds = smallPieces()
+		o.DirtyBytesMax = 3 << 20
+		o.BurstBytesMax = 4 << 20
+	}
+	onVirtualTime(t, confine, func(t *testing.T, s *testStore, disk *disktest.Disk) {
+		thaw := make(chan struct{})
+		disk.Inject(disktest.Fault{Kind: disktest.KindWriteBack, Times: -1, Until: thaw})
+		sh := s.shard(1, ShardConfig{})
+		padded := func(records int) bool {
+			s.append(sh, batchOf(records, 100_000, 1))
+			synctest.Wait()
+			size, _ := disk.Size(sh.list.Load().active().path)
+			return size > sh.Reader().LogBytes()
+		}
+
+		padded(30)
+		if !padded(25) {
+			t.Error("an append that has not waited is not padded")
+		}
+		if padded(1) || s.metrics.ThrottledWrites.Load() != 1 {
+			t.Errorf("after %d waits, an append is padded", s.metrics.ThrottledWrites.Load())
+		}
+
+		close(thaw)
+		synctest.Wait()
+		padded(unpaddedBytes/100_000 + 1)
+		if !padded(1) {
+			t.Error("a later append is not padded")
+		}
+	})
 }

@@ -172,7 +172,7 @@ func (c *bundle) checkWrite(d *deliverer, now int64) {
 		p := &c.parts[i]
 		sh.noteWritten(p.segment, p.end, c.nextAfter(p), now)
 		if c.awaitsFsync() {
-			p.segment.unpaddedEnd = p.end + unpaddedBytes
+			p.segment.suspendPadding(p.end)
 		}
 	}
 	for i := range parts {
