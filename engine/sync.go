@@ -25,6 +25,8 @@ import (
 // In order: collect notes how far each dirty segment is written; syncDirs makes new directory entries durable; syncTogether
 // fsyncs the files in one batch and waits for concurrent fsyncs of the same files; noteSynced records the durable positions.
 type syncGroup struct {
+	dataFirst bool // The files are written back before their fsyncs begin, which takes longer and writes less. It survives reset.
+
 	shards   []*Shard
 	segments []*segment
 	upTo     []int64 // the written position of each of segments when it was collected
@@ -138,6 +140,9 @@ func (g *syncGroup) syncFiles(s *Store, segments []*segment) error {
 
 	if err := syncDirs(s, segments); err != nil {
 		return err
+	}
+	if g.dataFirst && len(g.ops) > 1 {
+		s.writeback.together(g.handles)
 	}
 	return g.syncTogether(s, segments)
 }

@@ -86,7 +86,8 @@ func (y *groupCommitter) round() bool {
 		return false
 	}
 
-	began := y.store.io.BeginCommit()
+	began, saturated := y.store.io.BeginCommit()
+	y.group.dataFirst = saturated
 	err := y.commit(bundles)
 	restMax := y.store.io.EndCommit(began)
 

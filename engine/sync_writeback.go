@@ -132,6 +132,24 @@ func (w *writeback) drain(sh *Shard, hurried func() bool) (drained bool) {
 	return drained && !hurried()
 }
 
+// together prepares the fsync of several files, of which some may be nil. On ext4 the first fsync whose data is written commits the
+// file system's journal, and the others then need further commits of the same blocks. If all data is written first, they share one.
+// It waits for the last file only, since a device serves its queue in order. An error fails the store.
+func (w *writeback) together(files []*handle) {
+	for i, h := range files {
+		if h == nil {
+			continue
+		}
+
+		s := h.segment
+		from, to := s.synced.Load(), s.written.Load()
+		if from < to && w.beginWait(s) {
+			last := i == len(files)-1
+			w.endWait(s, h.file.WriteBack(from, to-from, last /* wait */))
+		}
+	}
+}
+
 // writebackPiece is a range of a segment whose turn has come.
 type writebackPiece struct {
 	*handle

@@ -65,6 +65,51 @@ func TestFsyncBesideAFailingWritebackFails(t *testing.T) {
 	eventually(t, "the next start is told", s.syncFailed)
 }
 
+// The fsync would succeed, since the wait for the writeback has consumed the error.
+func TestCommitOnASaturatedDiskWritesBackFirstAndFailsWithThat(t *testing.T) {
+	for took, want := range map[time.Duration]error{20 * time.Millisecond: nil, 100 * time.Millisecond: ErrStorage} {
+		onVirtualTime(t, nil, func(t *testing.T, s *testStore, disk *disktest.Disk) {
+			all := openShards(s, 2*len(s.committers)+1)
+			submit := func(sh *Shard) {
+				b := batchOf(1, 100_000, 1)
+				a := appendOf(b)
+				a.Durable = true
+				if err := sh.Submit(a, b); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+			}
+
+			// Two shards of one committer queue up behind its first commit.
+			byCommitter := map[*groupCommitter][]*Shard{}
+			var three []*Shard
+			for _, sh := range all {
+				y := sh.committer()
+				if byCommitter[y] = append(byCommitter[y], sh); len(byCommitter[y]) == 3 {
+					three = byCommitter[y]
+				}
+			}
+			thaw := make(chan struct{})
+			disk.Before(func(k disktest.Kind, _ string) {
+				if k == disktest.KindSync {
+					<-thaw
+				}
+			})
+			disk.Inject(disktest.Fault{Kind: disktest.KindWriteBack, Times: -1})
+			for _, sh := range three {
+				submit(sh)
+			}
+			time.AfterFunc(took, func() { close(thaw) })
+
+			for _, a := range s.sink.wait(t, 3)[1:] {
+				if !errors.Is(a.Err, want) {
+					t.Errorf("after a commit of %v: got %v, want %v", took, a.Err, want)
+				}
+			}
+		})
+	}
+}
+
 // onVirtualTime runs a test with a store on a simulated disk.
 func onVirtualTime(t *testing.T, change func(*Options), test func(*testing.T, *testStore, *disktest.Disk)) {
 	synctest.Test(t, func(t *testing.T) {

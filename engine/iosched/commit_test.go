@@ -34,11 +34,34 @@ func TestWritebackPassesACommitAndBackgroundStartsBetweenTwoThatOverlap(t *testi
 }
 
 func TestRestGivesWayToProducersThatNeedTheDisk(t *testing.T) {
-	for took, want := range map[time.Duration]time.Duration{1: 0, 10: 0, 40: 20, 70: 30, 90: 10, 270: 30, 500: 0} {
+	for took, want := range map[time.Duration]time.Duration{1: 0, 10: 0, 40: 20, 70: 30, 90: 20, 270: 40, 500: 0} {
 		q := New[Class](piece, piece)
 		q.BeginCommit(0)
 		if got := q.EndCommit(0, took*time.Millisecond); got != want*time.Millisecond {
 			t.Errorf("after a commit of %d ms: a rest of %v, want %d ms", took, got, want)
 		}
 	}
+}
+
+func TestBackgroundGetsNoWindowBesideTheCommitAfterOneThatSaturates(t *testing.T) {
+	f := func(took time.Duration, overlaps, want bool) {
+		t.Helper()
+		q := New[Class](piece, piece)
+		q.BeginCommit(0)
+		if overlaps {
+			q.BeginCommit(0)
+		}
+		q.EndCommit(0, took)
+
+		saturated := q.BeginCommit(took)
+		q.Add(Background, piece, Background)
+		if _, _, started := q.Next(took, false); saturated != want || started == want {
+			t.Errorf("after a commit of %v, overlapping %v: saturated %v, started %v", took, overlaps, saturated, started)
+		}
+	}
+
+	f(commitCycle/2, false, false)
+	f(commitCycle, false, true)
+	f(commitCycle, true, false)
+	f(Patience, false, false)
 }

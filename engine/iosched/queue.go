@@ -57,6 +57,7 @@ type Queue[T any] struct {
 
 	commits         int           // group commits in progress
 	committingSince time.Duration // when the first of them began, or another last ended
+	saturated       bool          // The last commit has saturated the disk, and no other was in progress at its end.
 	backgroundUntil time.Duration // see BackgroundBusy
 
 	// The disk has moved movedBytes in the time busy. Both decay, see count.

@@ -156,13 +156,12 @@ func (g *Gate) End(t iosched.Ticket) {
 // Withdraw gives a turn back without measuring the disk.
 func (g *Gate) Withdraw(t iosched.Ticket) { g.change(func() { g.queue.Withdraw(t) }) }
 
-// BeginCommit notes the start of a group commit, and returns the time for EndCommit. It does not wait.
-func (g *Gate) BeginCommit() (began time.Duration) {
+// BeginCommit notes the start of a group commit, and returns the time for EndCommit and whether commits saturate the disk. It does not wait.
+func (g *Gate) BeginCommit() (began time.Duration, saturated bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	began = g.Now()
-	g.queue.BeginCommit(began)
-	return began
+	return began, g.queue.BeginCommit(began)
 }
 
 // EndCommit starts the background work that has waited for a group commit, and returns the longest rest that may follow.
