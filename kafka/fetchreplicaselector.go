@@ -37,10 +37,14 @@ func (s *fetchSlot) locate(lookup *node.Lookup, f *fetchRequest) (err error) {
 
 // followerLacks reports whether this broker follows a tiered partition, and its offset is neither in the local log nor known to be in
 // the store. The cluster state here may not show the latest upload yet, so only the leader can call that offset out of range.
+// That also holds below the log start under retention.bytes, which a follower with a threatened disk applies before its leader.
 func (s *fetchSlot) followerLacks() bool {
-	log := s.found.Log()
-	if s.atLeader || !log.Remote(s.offset) {
+	if s.atLeader {
 		return false
+	}
+	log := s.found.Log()
+	if !log.Remote(s.offset) {
+		return s.offset < s.state.LogStart && s.found.Config.LimitsBytes()
 	}
 	// A compacted log is never evicted, so what it lacks has been deleted.
 	t := log.Tier()
