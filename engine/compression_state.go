@@ -114,7 +114,7 @@ func (sh *Shard) describeSizes(segments []*segment) *compressplan.Log {
 	var described compressplan.Log
 	sh.describeForCompression(&described, segments, sh.store.nowMillis())
 	described.Disabled = !sh.compresses()
-	described.DiskFull = sh.store.Full()
+	described.DiskFull = sh.store.Full() && !sh.following.Load() // A full follower leaves the ISR, and can wait for its leader.
 	return &described
 }
 

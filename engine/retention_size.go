@@ -14,8 +14,8 @@ import (
 // retention.bytes applies in two ways:
 //
 //   - At the expirer's checks, to the segments that have their final size (retention.Log.Excess).
-//   - At once and to the sizes as they are, while the bytes beyond the limits exceed the disk's spare room. Only leaders delete: a
-//     follower may just be slower to compress, and would lack records that fit the limit when it comes to lead.
+//   - At once, while the bytes beyond the limits exceed the disk's spare room. A leader then counts the sizes as they are. A follower
+//     counts only final ones: it may just be slower to compress, and would lack records that fit the limit when it comes to lead.
 
 // RetainedFrom returns the offset below which a limit of bytes deletes at a check, or 0. It does not block.
 func (sh *Shard) RetainedFrom(limit int64) int64 {
@@ -34,17 +34,21 @@ func (sh *Shard) finalExcess(segments []*segment, limit int64) int {
 	return retention.Describe(sh.describeSizes(segments), retention.Limits{Bytes: limit}).Excess()
 }
 
-// presentExcess returns how many of the oldest committed segments lie beyond retention.bytes at their present sizes, and their space. It
-// stops once that is enough. It does not block.
-func (sh *Shard) presentExcess(enough int64) (segments int, bytes int64) {
+// excess returns how many of the oldest committed segments lie beyond retention.bytes, and their space. It counts their present sizes, or
+// only the final ones, and stops once the space is enough. It does not block.
+func (sh *Shard) excess(enough int64, final bool) (segments int, bytes int64) {
 	config := sh.config.Load()
 	if !config.LimitsBytes() || sh.unusable() != nil {
 		return 0, 0
 	}
 
 	list := sh.list.Load()
+	candidates := list.segments
+	if final {
+		candidates = candidates[:sh.finalExcess(candidates, config.RetentionBytes)]
+	}
 	beyond := list.diskBytes() - config.RetentionBytes
-	for _, s := range list.segments { // The active one is never within beyond, since the limit is positive.
+	for _, s := range candidates { // The active one is never within beyond, since the limit is positive.
 		if bytes >= enough || bytes+s.diskBytes() > beyond || s.next.Load() > sh.highWatermark.Load() {
 			break
 		}
@@ -54,14 +58,20 @@ func (sh *Shard) presentExcess(enough int64) (segments int, bytes int64) {
 	return segments, bytes
 }
 
-// shed deletes whole segments of a leader's presentExcess until they add up to bytes. It blocks.
+// sheddable returns the excess that a threatened disk may take. It does not block.
+func (sh *Shard) sheddable(enough int64) (segments int, bytes int64) {
+	final := sh.following.Load() //rule: a follower sheds only what a check would delete; off: false
+	return sh.excess(enough, final)
+}
+
+// shed deletes whole segments that are sheddable until they add up to bytes. It blocks.
 func (sh *Shard) shed(bytes int64) error {
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
-	if sh.following.Load() || sh.store.closing.Load() {
+	if sh.store.closing.Load() {
 		return nil
 	}
-	excess, _ := sh.presentExcess(bytes)
+	excess, _ := sh.sheddable(bytes)
 	return sh.deleteWhile(func(i int, _ *segment) bool { return i < excess })
 }
 
@@ -90,7 +100,7 @@ func (l *sizeLimiter) run() {
 	}
 }
 
-// shardBytes is a shard's presentExcess, or the part of it that is to go.
+// shardBytes is what is sheddable of a shard, or the part of it that is to go.
 type shardBytes struct {
 	shard *Shard
 	bytes int64
@@ -99,14 +109,17 @@ type shardBytes struct {
 // look compares the bytes beyond the limits with the spare room.
 func (l *sizeLimiter) look() {
 	store := l.store
-	var leaders []shardBytes
-	var all, freeable int64
+	var leaders, followers []*Shard
+	var all int64
 	for _, sh := range store.all() {
-		_, bytes := sh.presentExcess(math.MaxInt64)
+		_, bytes := sh.excess(math.MaxInt64, false /* final */)
 		all += bytes
-		if bytes > 0 && !sh.following.Load() {
-			leaders = append(leaders, shardBytes{sh, bytes})
-			freeable += bytes
+		switch {
+		case bytes == 0:
+		case sh.following.Load():
+			followers = append(followers, sh)
+		default:
+			leaders = append(leaders, sh)
 		}
 	}
 
@@ -122,31 +135,46 @@ func (l *sizeLimiter) look() {
 	}
 
 	pressed := all > max(spare, 0)
-	if wasPressed := l.pressed.Swap(pressed); pressed && !wasPressed {
-		signal(store.compressor.wake)
+	l.pressed.Store(pressed)
+	if !pressed {
+		return
 	}
-	threatened := freeable > max(spare, 0)
-	if threatened && !store.retentionHeld() { //rule: the bytes beyond the limits fill no disk; off: false
-		l.relieve(leaders, freeable, spare)
+	signal(store.compressor.wake)
+	if !store.retentionHeld() { //rule: the bytes beyond the limits fill no disk; off: false
+		// The two are judged apart, so that the bytes of followers cost no leader records that fit its limit.
+		spare += l.relieve(followers, spare)
+		l.relieve(leaders, spare)
 	}
 }
 
-// relieve deletes from the largest excesses until they are no more than the spare room. Each deleted byte counts on both sides.
-func (l *sizeLimiter) relieve(leaders []shardBytes, freeable, spare int64) {
+// relieve deletes from the largest excesses of some shards until they are no more than the spare room. Each deleted byte counts on both
+// sides. It returns how many were to go.
+func (l *sizeLimiter) relieve(shards []*Shard, spare int64) (freed int64) {
 	store := l.store
+	var parts []shardBytes
+	var freeable int64
+	for _, sh := range shards {
+		_, bytes := sh.sheddable(math.MaxInt64)
+		parts = append(parts, shardBytes{sh, bytes})
+		freeable += bytes
+	}
+	if freeable <= max(spare, 0) {
+		return 0
+	}
 	if suppressed, ok := l.notices.Allow(time.Now(), time.Minute); ok {
-		store.log.Info("the disk is filling up: retention.bytes applies at once, also to records that are not compressed yet",
+		store.log.Info("the disk is filling up: retention.bytes applies at once, at leaders also to records that are not compressed yet",
 			"dir", store.opts.Dir, "excess_bytes", freeable, "spare_bytes", spare, "suppressed", suppressed)
 	}
 
-	slices.SortStableFunc(leaders, func(a, b shardBytes) int { return cmp.Compare(b.bytes, a.bytes) })
-	needed := (freeable - spare + 1) / 2
+	slices.SortStableFunc(parts, func(a, b shardBytes) int { return cmp.Compare(b.bytes, a.bytes) })
+	needed := min((freeable-spare+1)/2, freeable)
 	n := 0
-	for ; n < len(leaders) && needed > 0; n++ {
-		leaders[n].bytes = min(leaders[n].bytes, needed)
-		needed -= leaders[n].bytes
+	for ; freed < needed; n++ {
+		parts[n].bytes = min(parts[n].bytes, needed-freed)
+		freed += parts[n].bytes
 	}
 
-	together(leaders[:n], func(part shardBytes) { part.shard.warnUnretained(part.shard.shed(part.bytes)) })
+	together(parts[:n], func(part shardBytes) { part.shard.warnUnretained(part.shard.shed(part.bytes)) })
 	store.fileReaper.hurry()
+	return freed
 }

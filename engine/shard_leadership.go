@@ -85,7 +85,7 @@ func (sh *Shard) Lead(epoch int32, replicatedEnd int64) (epochStart int64) {
 
 // Follow makes the shard a follower, raises its leader epoch to epoch, and freezes the high watermark until SetReplicatedEnd.
 // Appends that are waiting or being written fail with ErrNotLeader, although their records stay in the log. A follower's epoch
-// history comes from its records alone, and it applies no retention of its own. Follow does not block.
+// history comes from its records alone, and it applies retention only to a threatened disk. Follow does not block.
 func (sh *Shard) Follow(epoch int32) {
 	sh.changeRole(func(sh *Shard, d *deliverer) {
 		sh.following.Store(true)

@@ -217,6 +217,7 @@ var rules = append([]rule{
 
 	// Retention.
 	{"the bytes beyond the limits fill no disk", script("TestLimitsThatAddUpToHalfOfEachDiskFillNone")},
+	{"a follower sheds only what a check would delete", script("TestSmallFollowerThatCannotCompressKeepsWhatFitsTheLimit")},
 	{"a copy is as old as its records", script("TestMoveProlongsNoRetention")},
 	{"recovery dates a segment late", aim{"compaction", "^kill"}},
 	{"a record without a timestamp ages from its append", aim{"compaction", "^kill"}},
@@ -286,5 +287,6 @@ var rare = []string{
 	"only a segment's end is extended", "a chunk ends with its segment", "a damaged chunk is no padding",
 	"an extension may be newer than the index store", "what waits for compression pushes nothing out",
 	"an early roll gives retention nothing to delete", "the bytes beyond the limits fill no disk",
+	"a follower sheds only what a check would delete",
 	"an unreadable footer hides no other chunk", "chunks are read until the store closes", "a segment is compressed before it is trimmed",
 }

@@ -135,7 +135,7 @@ func TestLimitsThatAddUpToHalfOfEachDiskFillNone(t *testing.T) {
 		flooded[0].randomBytes = bt.Pick(flooded[0].recordBytes*6/10, flooded[0].recordBytes)
 		leaveRoom(room, s.Nodes...)
 
-		// The flood takes seconds to fill a disk. A follower cannot delete, and needs some of that time to compress.
+		// The flood takes seconds to fill a disk. A follower needs some of that time to compress, before it can delete.
 		pause := bt.Pick(10*time.Millisecond, 30*time.Millisecond)
 		for stored := 0; stored < room*3/2; time.Sleep(pause) {
 			l := bt.Pick(flooded[0], bt.Pick(flooded...))
@@ -150,6 +150,53 @@ func TestLimitsThatAddUpToHalfOfEachDiskFillNone(t *testing.T) {
 				s.T.Errorf("%s keeps the offsets %d to %d, which take less than the limit even now", l.Topic.Name, start, end)
 			}
 		}
+	})
+}
+
+func TestSmallFollowerAppliesTheLimitAndRefersToItsLeader(t *testing.T) {
+	const room, limit, recordBytes = 16 << 20, 2 << 20, 200_000
+	simulate(t, nodes(3), func(s *simulation) {
+		s.runFor(10 * time.Minute)
+		s.Set(retentionChecks, "3600000")
+		s.startInRacks()
+		leader, small := s.Nodes[0], s.Nodes[1]
+		l := limitedLog{Partition: s.NewPartition(leader, "retention.bytes", fmt.Sprint(limit)),
+			limit: limit, recordBytes: recordBytes, randomBytes: recordBytes}
+		leaveRoom(room, small)
+		for range 2 * room / recordBytes {
+			l.add()
+			time.Sleep(100 * time.Millisecond)
+		}
+
+		start, end := l.bounds()
+		bt.Want(s.T, "the leader's log start", start, 0)
+		bt.Want(s.T, "whether the small disk was full", strings.Contains(small.Log(), "disk is full"), false)
+		bt.Want(s.T, "whether the follower has the limit", (end-s.localStartOn(small, l.Topic))*(recordBytes+500) >= limit, true)
+
+		req := bt.FetchRequest(12, 500, l.Topic, bt.FetchFrom{Offset: 0})
+		req.Rack = small.Settings["broker.rack"]
+		got := lab.OutcomeOf(lab.FetchedPart(small.Request(s.T, req, 12)))
+		lab.RequireOutcome(s.T, "an offset that only the follower has deleted", got, lab.FetchOutcome{PreferredReplica: leader.ID})
+	})
+}
+
+func TestSmallFollowerThatCannotCompressKeepsWhatFitsTheLimit(t *testing.T) {
+	const room, limit, recordBytes = 16 << 20, 2 << 20, 200_000
+	simulate(t, nodes(3), func(s *simulation) {
+		s.runFor(10 * time.Minute)
+		s.StartAll()
+		leader, small := s.Nodes[0], s.Nodes[1]
+		l := limitedLog{Partition: s.NewPartition(leader, "retention.bytes", fmt.Sprint(limit)),
+			limit: limit, recordBytes: recordBytes, randomBytes: recordBytes / 20}
+		defer starveCompression(small)()
+		leaveRoom(room, small)
+		for range room * 3 / 4 / recordBytes {
+			l.add()
+			time.Sleep(100 * time.Millisecond)
+		}
+
+		time.Sleep(10 * time.Second)
+		bt.Want(s.T, "the follower's log start", s.localStartOn(small, l.Topic), 0)
 	})
 }
 
