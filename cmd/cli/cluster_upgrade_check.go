@@ -77,7 +77,7 @@ func configRules() []configRule {
 
 	return []configRule{
 		settingRule("retention_bytes", "From the restart, retention.bytes applies at the retention checks, and to records of final size. "+
-			"Partitions grow beyond it meanwhile, and can fill a disk that is smaller than the others or mostly holds followers. "+
+			"Partitions grow beyond it meanwhile, and can fill a small disk whose node lacks the CPU to compress, or still runs 0.10.0. "+
 			"For such a disk, lower log.retention.check.interval.ms.",
 			func(r *config.Resolver, overrides map[string]string) bool {
 				t := r.Topic(overrides)
