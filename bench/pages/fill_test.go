@@ -74,16 +74,16 @@ func wantLines(t *testing.T, r *figures.Run, part string, lines ...string) {
 
 func TestEveryCaseInWhichKafkaLeadsIsListedWorstFirst(t *testing.T) {
 	r := level()
-	set(r, "100 partitions, 8 producers: MB/s", 10, 4, 5, 9)
-	set(r, "100 partitions, 32 producers: MB/s", 10, 9.8)
+	set(r, "100 partitions, 32 producers: MB/s", 10, 4, 5, 9)
+	set(r, "mixed load: MB/s", 10, 9.8)
 	set(r, "fetch 1 KB records: CPU, s/GB", 10, 34)
 	set(r, "produce large batches: CPU, s/GB", 10, 1)
 	unlisted := func(figure string, better figures.Direction, theirs, ours float64) {
 		set(r, figure, theirs, ours)
 		r.Direct(figure, better)
 	}
-	unlisted("100 partitions, 8 producers: CPU in us a record", figures.Less, 10, 12)
-	unlisted("100 partitions, 8 producers: fetches per GB", figures.Neither, 10, 99)
+	unlisted("100 partitions, 32 producers: CPU in us a record", figures.Less, 10, 12)
+	unlisted("100 partitions, 32 producers: fetches per GB", figures.Neither, 10, 99)
 	unlisted("clean stop of another node: errors", figures.Less, 0, 2)
 	unlisted("clean stop of the Raft leader: errors", figures.Less, 0, 0)
 	unlisted("a new load: a new share, %", figures.Unknown, 10, 9)
@@ -104,7 +104,7 @@ func TestEveryCaseInWhichKafkaLeadsIsListedWorstFirst(t *testing.T) {
 |---|---|--:|--:|--:|
 | Another node stops | Errors | 2.0 | 0 | - |
 | Catch-up on records of 1 KB | CPU, s/GB | 34 | 10 | 3.4 |
-| 8 producers of random values | CPU, µs a record | 12 | 10 | 1.2 |
+| 32 producers of random values | CPU, µs a record | 12 | 10 | 1.2 |
 | | MB/s | 5.0 (4.0-9.0) | 10 | 0.50 |
 | A new load | A new share, % (either side may lead) | 9.0 | 10 | 0.90 |
 | Start to ready, s |  | 11 | 10 | 1.1 |
@@ -187,7 +187,7 @@ func TestIncompletePagesSayWhatIsMissing(t *testing.T) {
 	dir := t.TempDir()
 	r := level()
 	r.Life = nil
-	delete(r.Values["100 partitions, 8 producers: MB/s"], "kafka")
+	delete(r.Values["100 partitions, 32 producers: MB/s"], "kafka")
 	page := filepath.Join(dir, "page.md")
 	err := errors.Join(r.Save(filepath.Join(dir, "a.json")),
 		os.WriteFile(page, []byte("<!-- figures: headline -->\n<!-- end -->\n<!-- figures: throughput -->\n<!-- end -->\n"), 0o644))
@@ -232,10 +232,10 @@ func TestPagesStayAsTheyAreUnlessAllIsOfOneBuild(t *testing.T) {
 	const good = "<!-- figures: throughput -->\n<!-- end -->\n"
 	older, partial := level(), level()
 	older.Setup.Build = "millrace 0.9.0"
-	delete(partial.Values["100 partitions, 8 producers: MB/s"], "kafka")
+	delete(partial.Values["100 partitions, 32 producers: MB/s"], "kafka")
 	f("has no figures", good)
 	f("one build and one host", good, level(), older)
-	f("without them:\n  100 partitions, 8 producers: MB/s", good, partial)
+	f("without them:\n  100 partitions, 32 producers: MB/s", good, partial)
 	partial.Life = slices.DeleteFunc(partial.Life, func(s figures.Sample) bool { return s.Figure == figures.AtRest && s.Corpus == "b" })
 	f(figures.AtRest+"; "+figures.SmallBatches, "<!-- figures: headline -->\n<!-- end -->\n", partial)
 	f(`no table "speed"`, "<!-- figures: speed -->\n<!-- end -->\n", level())

@@ -116,10 +116,7 @@ func tables() []table {
 }
 
 func throughput() []line {
-	return slices.Concat(
-		lines(of("100 partitions, 8 producers", "8 producers of random values"), rate(), clusterCPU()),
-		lines(of("100 partitions, 32 producers", "32 producers of random values"), rate(), clusterCPU()),
-	)
+	return lines(of("100 partitions, 32 producers", "32 producers of random values"), rate(), clusterCPU())
 }
 
 func overload() []line {
