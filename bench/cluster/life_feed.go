@@ -140,7 +140,8 @@ func (f *feed) run(ctx context.Context, load pace) (*traffic, error) {
 }
 
 // produce keeps up to requestsInFlight under way, and returns the time of the last acknowledgement.
-func (f *feed) produce(ctx context.Context, conn *wire.Conn, h *sample.History, partitions []int32, load pace, t *traffic) (time.Time, error) {
+func (f *feed) produce(ctx context.Context, conn *wire.Conn, h *sample.History, partitions []int32, load pace,
+	t *traffic) (time.Time, error) {
 	var request []byte
 	var err error
 	underWay := 0
