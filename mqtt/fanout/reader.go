@@ -38,6 +38,7 @@ type Reader struct {
 	keepsRetain bool   // One of them has Retain As Published.
 
 	woken, postponed bool
+	keepsTurn        bool // The cursor at turn scans next as well; see CatchUp.
 	offline          bool // The sink is an offline session's mailbox.
 	index            bool // The sink is the retained index, which follows all open feeds without a subscription.
 }

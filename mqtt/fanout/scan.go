@@ -16,13 +16,21 @@ import (
 const stepRecords = 512
 
 // CatchUp scans the feeds in which the reader is behind, until the sink is full or the reader has to wait.
+//
+// The feeds take turns, and a turn ends when the sink is full. But a feed keeps its turn to the end of the packed append in which that
+// began. Otherwise a sink that takes a few records at a time would have an append decompressed for each turn, once the appends of all
+// feeds do not fit their cache together.
 func (r *Reader) CatchUp() {
 	if len(r.cursors) == 0 && r.order == nil {
 		return
 	}
 	for more := true; more; more = r.order.Advance(r.Behind) {
 		for i := 0; i < len(r.cursors) && r.behind > 0 && !r.sink.Full(); i++ {
-			r.turn = (r.turn + 1) % int32(len(r.cursors))
+			if !r.keepsTurn {
+				r.turn++
+			}
+			r.turn %= int32(len(r.cursors))
+			r.keepsTurn = false
 			if c := r.cursors[r.turn]; r.locate(c) && !c.live && !c.loading {
 				r.scan(c)
 			}
@@ -40,6 +48,7 @@ func (r *Reader) scan(c *cursor) {
 		return
 	}
 	q := r.query(c)
+	turnEnd := int64(-1)
 	for c.next = f.Skip(c.next, q); !r.joinTail(c) && r.MayScan(); c.next = f.Skip(c.next, q) {
 		p := r.page(f, c.next, &c.loading)
 		if p == nil {
@@ -48,10 +57,15 @@ func (r *Reader) scan(c *cursor) {
 		if c.next < p.LogStart && len(r.subscriptions) > 0 && f.Topic != nil {
 			r.sink.Overtaken(f, p.LogStart-c.next)
 		}
+		if turnEnd < 0 {
+			turnEnd = p.PackedEnd
+		}
+
 		records, accepted := x.records, x.accepted
 		finished := r.scanPage(c, p)
 		x.loop.Metrics.Scanned.Add(int64(x.records - records))
 		if !finished {
+			r.keepsTurn = r.sink.Full() && c.next < turnEnd
 			return
 		}
 		// Summaries would only slow down a reader that wants a large part of the records.

@@ -21,6 +21,8 @@ const (
 type Page struct {
 	Next     int64 // The offset at which the following page begins.
 	LogStart int64 // The log start offset when the page was read.
+	// PackedEnd is that of partition.Page.
+	PackedEnd int64
 
 	feed  *Feed // nil in an unused slot of the cache
 	from  int64
@@ -37,7 +39,7 @@ type pageEntry struct {
 
 func (p *Page) set(got partition.Page) {
 	*p = Page{
-		from: got.From, Next: got.Next, bytes: got.Records, index: p.index[:0],
+		from: got.From, Next: got.Next, PackedEnd: got.PackedEnd, bytes: got.Records, index: p.index[:0],
 		LogStart: got.LogStart, end: got.HighWatermark, epoch: got.LeaderEpoch,
 	}
 }

@@ -19,6 +19,9 @@ const (
 type Page struct {
 	From, Next int64
 	Records    []byte // decode with NextRecord
+	// PackedEnd is the offset after the append of the first record if that is packed, and else 0. Any page of it needs all of it
+	// decompressed.
+	PackedEnd int64
 
 	// The state of the log at the time of the read. The log was truncated only if HighWatermark is below From.
 	LogStart      int64
@@ -28,10 +31,16 @@ type Page struct {
 }
 
 // filler collects the records of a page.
-type filler struct{ records []byte }
+type filler struct {
+	records   []byte
+	packedEnd int64
+}
 
 // Visit implements Visitor.
 func (f *filler) Visit(r *Record) bool {
+	if len(f.records) == 0 && r.Append.Packed() {
+		f.packedEnd = r.Append.LastOffset + 1
+	}
 	if r.Append.Kind == model.KindData {
 		f.records = AppendRecord(f.records, &r.Record)
 	}
@@ -49,9 +58,13 @@ func (r *Reader) page(log tier.Log, scan Scan, buffer []byte) (p Page, err error
 	if p.Next >= p.Limit {
 		return p, nil
 	}
-	scan.From, scan.To, scan.BytesMax, r.filler.records = p.Next, p.Limit, pageReadBytes, p.Records
+	scan.From, scan.To = p.Next, p.Limit
+	scan.BytesMax = pageReadBytes
+	r.filler = filler{records: p.Records}
 	p.Next, err = r.Scan(log, scan, &r.filler)
-	p.Records, r.filler.records = r.filler.records, nil
+	p.Records = r.filler.records
+	p.PackedEnd = r.filler.packedEnd
+	r.filler = filler{}
 	if p.Next > scan.From {
 		err = nil // the next read hits the error again
 	}
