@@ -44,8 +44,12 @@ func (f *fetchRequest) observeLink() {
 	if f.consumer.SlowLink {
 		content += f.recoding.content
 	}
+	f.e.conn.observeLink(content)
+}
+
+// observeLink is fetchcodec.Link.Observe for a response that may have no such content.
+func (c *conn) observeLink(content int) {
 	if content > 0 {
-		c := f.e.conn
-		c.link.Observe(time.Duration(f.loop.now()), fetchcodec.Traffic(c.net.Traffic()), content)
+		c.link.Observe(time.Duration(c.loop.now()), fetchcodec.Traffic(c.net.Traffic()), content)
 	}
 }

@@ -33,6 +33,7 @@ func (l *loop) sendShare(f *shareRequest) {
 	if f.fetch.DecodedBytes > 0 {
 		c.net.ChargeWork(f.fetch.DecodedBytes)
 	}
+	c.observeLink(f.fetch.EitherWayBytes)
 	f.count()
 	reply := f.encode(c.throttle(cluster.ConsumerByteRate, float64(size)), int(records/max(f.batchSize, 1)))
 	l.freeShare(f)

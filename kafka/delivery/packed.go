@@ -36,9 +36,28 @@ func (r *Reader) sendPacked(c *queue.Claim, upTo int64) error {
 	case r.at == h.BaseOffset && end <= upTo:
 		return r.send(c, upTo)
 	case r.smallerWhole(c, min(upTo, end)):
-		return r.sendWhole(c, min(upTo, end))
+		return r.sendPart(c, min(upTo, end))
 	}
 	return r.sendSlice(c, upTo)
+}
+
+// sendPart sends the records from r.at up to next of an append that is smaller than they are. A member decompresses all of a batch for
+// each part of it that it acquires, so it gets the batch only if the topic names a codec, or its bytes are limited or billed.
+func (r *Reader) sendPart(c *queue.Claim, next int64) (err error) {
+	from := r.at
+	if r.mode == fetchcodec.AsStored {
+		err = r.sendSlice(c, next)
+	} else {
+		err = r.sendWhole(c, next)
+	}
+	r.f.EitherWayBytes += int(r.contentBytes(r.at - from))
+	return err
+}
+
+// contentBytes estimates the uncompressed size of so many records of the packed append at the start of the span.
+func (r *Reader) contentBytes(records int64) int64 {
+	h := &r.span.Header
+	return records * int64(h.ContentLength) / int64(h.RecordCount)
 }
 
 func (r *Reader) widen(c *queue.Claim, next int64) {
@@ -48,15 +67,14 @@ func (r *Reader) widen(c *queue.Claim, next int64) {
 	}
 }
 
-// smallerWhole reports whether the append is better sent whole than its records from r.at up to next, since that takes fewer bytes.
+// smallerWhole reports whether the append may stand in for its records from r.at up to next, and takes fewer bytes than they do.
 // Clients skip what they have not acquired, since Kafka always sends whole batches. No record may be in a response twice, and one that has
 // failed before comes without its neighbours.
 func (r *Reader) smallerWhole(c *queue.Claim, next int64) bool {
 	h := &r.span.Header
-	sliceBytes := (next - r.at) * int64(h.ContentLength) / int64(h.RecordCount)
 	preceded := r.delivered() && r.f.Acquired[len(r.f.Acquired)-1].Next > h.BaseOffset
 	endsClaims := (next == c.Next || next > h.LastOffset) && r.nextClaim > h.LastOffset
-	return int64(h.Length)-model.HeaderSize < sliceBytes && int(h.Length) <= r.f.Bytes &&
+	return int64(h.Length)-model.HeaderSize < r.contentBytes(next-r.at) && int(h.Length) <= r.f.Bytes &&
 		c.Deliveries == 1 && !preceded && endsClaims && h.LastOffset < r.limit
 }
 

@@ -65,6 +65,8 @@ type Fetch struct {
 	Isolation queue.Isolation
 	// DecodedBytes is the size of the chunks and packed appends that its reads were the first to need.
 	DecodedBytes int
+	// EitherWayBytes is the uncompressed size of the records for which Consumer has decided between a slice and their whole batch.
+	EitherWayBytes int
 
 	released      int // the size of Batches at ReleaseBatches
 	unpackedBytes int

@@ -179,7 +179,7 @@ func TestW15W16OnlyWhatIsAskedForIsAcquiredAndSent(t *testing.T) {
 
 func TestW16PackedAppendsGoWholeOrAsSlices(t *testing.T) {
 	for _, codec := range []int16{bt.Gzip, bt.Snappy, bt.LZ4, bt.Zstd} {
-		b, _ := start(t)
+		b := bt.Start(t, map[string]string{"broker.rack": "a"}) // Bytes are billed.
 		q := workQueueOn(t, b, b.NewPackedTopic(t), nil)
 		for i := range int64(5) {
 			q.conn.MustProduce(q.topic, 0, bt.LogBatch(codec, 100*i))

@@ -151,7 +151,7 @@ func TestShareGroupFinishesBatchesThatDoNotFitTogether(t *testing.T) {
 	}
 }
 
-func TestShareConsumerGetsNoMoreBytesThanFromKafka(t *testing.T) {
+func TestBatchOptimizedShareConsumerGetsTheProducersBytes(t *testing.T) {
 	b, c := startYoung(t, map[string]string{})
 	for _, records := range []int{20, 700, 10_000} {
 		topic := b.NewPackedTopic(t)
@@ -160,11 +160,37 @@ func TestShareConsumerGetsNoMoreBytesThanFromKafka(t *testing.T) {
 			got, _ := workQueueOn(t, b, topic, nil).drain(2*records, func(r *kmsg.ShareFetchRequest) { r.MaxRecords = limit })
 			bt.Want(t, fmt.Sprintf("bytes for batches of %d, asked for by %d", records, limit), got, sent)
 		}
+	}
+}
 
-		// In the mode record_limit, Kafka sends a whole batch for each part of it.
-		if got, _ := workQueueOn(t, b, topic, nil).drain(2*records, bt.Limit(int32(records/5))); got > 5*sent {
-			t.Errorf("fifths of batches of %d took %d bytes, and the batches %d", records, got, sent)
-		}
+// In the mode record_limit, Kafka sends a whole batch for each part of it, and the consumer decompresses it as often.
+func TestShareConsumerGetsWholeBatchesForPartsOnlyIfBytesCount(t *testing.T) {
+	for name, c := range map[string]struct {
+		settings map[string]string
+		configs  []string
+		whole    bool
+	}{
+		"free bytes":    {settings: map[string]string{}},
+		"billed bytes":  {settings: map[string]string{"broker.rack": "a"}, whole: true},
+		"a named codec": {settings: map[string]string{}, configs: []string{"compression.type=zstd"}, whole: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, conn := startYoung(t, c.settings)
+			for _, records := range []int{700, 4000} {
+				topic := b.NewPackedTopic(t, c.configs...)
+				content, sent := produceYoung(conn, topic, 0, bt.Zstd, 2, records)
+				got, compressed := workQueueOn(t, b, topic, nil).drain(2*records, bt.Limit(int32(records/2)))
+
+				bytesMax := content + content/100 // Each slice has a header.
+				if c.whole {
+					bytesMax = 2 * sent
+				}
+				if (compressed > 0) != c.whole || got > bytesMax {
+					t.Errorf("halves of batches of %d came in %d bytes and %d compressed batches; the limit is %d bytes",
+						records, got, compressed, bytesMax)
+				}
+			}
+		})
 	}
 }
 
