@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/model"
 	"millrace/node/partition"
 	"millrace/node/tier"
 )
@@ -217,6 +218,7 @@ type window struct {
 	oldest, newest int64 // timestamps of the first and the last record
 	countMax       int64 // Forwards only: the number of records to read.
 	interrupted    bool
+	first          model.AppendHeader // of the first record
 }
 
 // Visit implements partition.Visitor.
@@ -224,6 +226,7 @@ func (w *window) Visit(r *partition.Record) bool {
 	w.count++
 	if w.count == 1 {
 		w.oldest = r.TimestampDelta
+		w.first = *r.Append
 	}
 	read, counted := w.read, w.counted
 	if w.q.Time != nil && w.q.before(r.TimestampDelta, *w.q.Time) {
@@ -270,6 +273,10 @@ func (m *merge) advance(t *track) error {
 		return err
 	}
 	t.step = min(2*t.step, 1<<40) // where compaction has left a gap, the steps keep growing
+	if w.first.Packed() && t.log.Shard.Contents().WouldEvict(&w.first) {
+		// The tracks push each other's appends out of the cache, so a step of any length decompresses a whole one.
+		t.step = max(t.step, int64(w.first.RecordCount))
+	}
 	if w.count > 0 {
 		t.step, t.placed, t.frontier = min(t.step, max(w.count*readBytes/max(w.bytes, 1), 1)), true, w.newest
 	}

@@ -151,6 +151,27 @@ func TestShareGroupFinishesBatchesThatDoNotFitTogether(t *testing.T) {
 	}
 }
 
+func TestSearchTakesLongStepsInBatchesThatDoNotFitTogether(t *testing.T) {
+	const partitions, records = 16, 1000
+	for _, order := range []string{"newest", "oldest"} {
+		b, c := startYoung(t, map[string]string{"millrace.compress.cache.bytes": "4194304"})
+		topic := b.NewTopic(t, partitions, nil)
+		once := 0
+		for p := range int32(partitions) {
+			content, _ := produceYoung(c, topic, p, bt.Zstd, 1, records)
+			once += content
+		}
+
+		var page struct{ Scanned int }
+		b.AdminJSON(t, "topic/records", &page, "topic", topic.Name, "order", order, "search", "absent")
+		bt.Want(t, "scanned records", page.Scanned, partitions*records)
+		// Steps that begin with one record and double take ten reads of each batch.
+		if got := int(b.Metric(t, unpackedBytes)); got > 4*once {
+			t.Errorf("%s first: decompressed %d bytes, and reading everything once takes %d", order, got, once)
+		}
+	}
+}
+
 func TestBatchOptimizedShareConsumerGetsTheProducersBytes(t *testing.T) {
 	b, c := startYoung(t, map[string]string{})
 	for _, records := range []int{20, 700, 10_000} {
