@@ -124,12 +124,14 @@ func (c *Conn) readRequests() bool {
 	return c.admitted() && c.readChunk()
 }
 
-// mayRead reports whether it is the turn of c. A turn may take up to another round's bytes to finish a frame, whose buffer would
-// otherwise lie idle and grow cold. A peer that has hung up needs no turn for its farewell, so that its socket is closed at once.
+// mayRead reports whether it is the turn of c. Within a frame, a turn has a round's bytes however little is left of this round, since
+// the frame waits for everybody before each turn. It may overdraw by as much to finish the frame, whose buffer would otherwise lie idle
+// and grow cold. A peer that has hung up needs no turn for its farewell, so that its socket is closed at once.
 func (c *Conn) mayRead() bool {
 	w := &c.loop.input
-	finishes := w.serving == c && c.asm.gathering() && c.asm.missing() <= w.left+int(w.waiting.Turn)
-	if finishes || w.admits(c) {
+	round := int(w.waiting.Turn)
+	continues := w.serving == c && c.asm.gathering() && (w.taken() < round || c.asm.missing() <= w.left+round)
+	if continues || w.admits(c) {
 		return true
 	}
 	return c.socket.peer != peerSending && c.stash == nil && c.socket.unread() <= farewellBytes

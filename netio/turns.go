@@ -34,6 +34,7 @@ type waitlist struct {
 	waiting fair.Queue[waitingConn]
 	left    int   // the bytes that remain of the round
 	serving *Conn // whose turn it is
+	began   int   // left, when that turn began
 }
 
 type waitingConn struct {
@@ -64,6 +65,9 @@ func newWaitlist(roundBytes int) waitlist {
 func (w *waitlist) admits(c *Conn) bool {
 	return w.left > 0 && (w.serving == c || w.waiting.Len() == 0)
 }
+
+// taken returns the bytes of the current turn.
+func (w *waitlist) taken() int { return w.began - w.left }
 
 // charge counts bytes against the round and against a connection.
 func (w *waitlist) charge(s *account, bytes int) {
@@ -128,7 +132,7 @@ func (l *Loop) serveWaitlist(w *waitlist, take func(c *Conn, waited time.Duratio
 
 	for w.left > 0 && w.waiting.Len() > 0 {
 		next := w.waiting.Pop()
-		before := w.left
+		w.began = w.left
 		if next.reply != nil {
 			next.reply.build()
 		} else {
@@ -138,7 +142,7 @@ func (l *Loop) serveWaitlist(w *waitlist, take func(c *Conn, waited time.Duratio
 			w.serving = nil
 			w.left -= frameCost
 		}
-		w.waiting.EndTurn(before - w.left)
+		w.waiting.EndTurn(w.taken())
 		l.pumpDirty()
 	}
 	if w.waiting.Len() > 0 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"millrace/internal/hotpath"
+	"millrace/perf"
 )
 
 const testRound = 16 << 10
@@ -270,4 +271,23 @@ func TestSmallRepliesLeaveLargeOnesTheirTurns(t *testing.T) {
 		t.Errorf("got %d bytes of %d", got, large)
 	}
 	arrived.Store(true)
+}
+
+func TestTurnWithinAFrameHasARoundsBytesHoweverLateItBegins(t *testing.T) {
+	f := func(began, taken, missing int, want bool) {
+		t.Helper()
+		l := &Loop{input: newWaitlist(testRound)}
+		c := &Conn{loop: l, asm: assembler{body: &perf.Buffer{}, size: missing}}
+		l.input.serving = c
+		l.input.began = began
+		l.input.left = began - taken
+		if got := c.mayRead(); got != want {
+			t.Errorf("a turn that began with %d bytes left, has taken %d and lacks %d: goes on %v", began, taken, missing, got)
+		}
+	}
+
+	f(1, testRound/2, 10*testRound, true)
+	f(1, testRound, 10*testRound, false)
+	f(testRound, testRound, 10*testRound, false)
+	f(testRound, testRound, testRound, true)
 }
