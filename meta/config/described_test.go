@@ -199,3 +199,24 @@ func TestDecodedLimitThatMemoryHasLoweredIsDescribed(t *testing.T) {
 		t.Errorf("a batch may have %d bytes, and a request %d", got, before.RequestBytesMax)
 	}
 }
+
+func TestPrintedConfigOfAClusterHasNoValueThatWouldWeakenIt(t *testing.T) {
+	f := func(settings map[string]string, want string) {
+		t.Helper()
+		got := ""
+		for _, row := range mustBroker(t, settings).Rows() {
+			if row.Name == "default.replication.factor" || row.Name == MinInsyncReplicas {
+				got += "[" + row.Value + "]"
+			}
+		}
+		if got != want {
+			t.Errorf("with %v: got %s, want %s", settings, got, want)
+		}
+	}
+
+	f(nil, "[1][1]")
+	cluster := map[string]string{"listeners": "PLAINTEXT://127.0.0.1:9092,PEER://127.0.0.1:9093", bootstrapServers: "127.0.0.1:9093"}
+	f(cluster, "[][]")
+	cluster[MinInsyncReplicas] = "1"
+	f(cluster, "[][1]")
+}

@@ -12,7 +12,7 @@ import (
 // Row is one line of --print-config.
 type Row struct {
 	Name    string
-	Value   string // Empty if the setting is unset and has no default.
+	Value   string // Empty if the setting is unset and has no fixed default.
 	Default string
 	Source  string // "default", or where the value was written
 	Effect  string // "takes effect", "no meaning here" or "refused"
@@ -33,6 +33,9 @@ func (b *Broker) Rows() []Row {
 		row := Row{Name: d.Name, Value: value, Default: value, Source: SourceDefault.String(), Effect: d.Standing.String(), Doc: d.short}
 		if row.Doc == "" {
 			row.Doc = firstSentence(d.Doc)
+		}
+		if b.Cluster.Enabled && (d.Name == MinInsyncReplicas || d.Name == "default.replication.factor") {
+			row.Value = "" // They follow the cluster, and a file that copied their defaults would weaken it.
 		}
 		if s, ok := b.settings[d.Name]; ok {
 			row.Value = s.Value
