@@ -216,7 +216,7 @@ func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
 }
 
 // readFailed records why a partition returns no records. Waiting for the object store is not an error. A follower that gets nothing
-// from the store refers the client to the leader, which may have the records on its disk.
+// from the store, or has just deleted the records, refers the client to the leader, which may have them on its disk.
 func (f *fetchRequest) readFailed(s *fetchSlot, err error) {
 	log := s.found.Log()
 	s.loading = err == tier.ErrLoading
@@ -224,7 +224,8 @@ func (f *fetchRequest) readFailed(s *fetchSlot, err error) {
 		s.code = f.loop.server.readFailed(f.place(s), err)
 	}
 
-	if s.atLeader || !log.Remote(s.offset) {
+	leaderMayHave := log.Remote(s.offset) || s.code == errcode.OffsetOutOfRange
+	if s.atLeader || !leaderMayHave {
 		return
 	}
 	if !s.loading || log.StoreFails() {
