@@ -186,10 +186,11 @@ func TestNoPaddingSoonAfterAWaitForWriteback(t *testing.T) {
 			return size > sh.Reader().LogBytes()
 		}
 
-		padded(30)
-		if !padded(25) {
+		padded(20)
+		if !padded(1) {
 			t.Error("an append that has not waited is not padded")
 		}
+		padded(80) // The burst is spent, however many pieces writeback has taken.
 		if padded(1) || s.metrics.ThrottledWrites.Load() != 1 {
 			t.Errorf("after %d waits, an append is padded", s.metrics.ThrottledWrites.Load())
 		}
