@@ -103,7 +103,7 @@ Other software
   test-diagnose          each cause that diagnose names, staged and cured
 
 Benchmarks
-  bench-figures          the tables and the chart of the manual, in over an hour; RECORDS as for bench-rest
+  bench-figures          the tables of the manual, in over an hour; RECORDS as for bench-rest
   bench                  one broker beside Apache Kafka
   bench-full             all workloads, for many hours
   bench-cluster          three nodes beside three of Apache Kafka
