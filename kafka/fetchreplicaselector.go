@@ -35,16 +35,16 @@ func (s *fetchSlot) locate(lookup *node.Lookup, f *fetchRequest) (err error) {
 	return err
 }
 
-// followerLacks reports whether this broker follows a tiered partition, and its offset is neither in the local log nor known to be in
-// the store. The cluster state here may not show the latest upload yet, so only the leader can call that offset out of range.
-// That also holds below the log start under retention.bytes, which a follower with a threatened disk applies before its leader.
+// followerLacks reports whether this broker follows the partition, and its offset is neither in the local log nor known to be in the
+// store. Only the leader can call that offset out of range: the cluster state here may not show the latest upload yet, and a follower
+// with a threatened disk applies retention.bytes before its leader.
 func (s *fetchSlot) followerLacks() bool {
 	if s.atLeader {
 		return false
 	}
 	log := s.found.Log()
 	if !log.Remote(s.offset) {
-		return s.offset < s.state.LogStart && s.found.Config.LimitsBytes()
+		return s.offset < s.state.LogStart
 	}
 	// A compacted log is never evicted, so what it lacks has been deleted.
 	t := log.Tier()

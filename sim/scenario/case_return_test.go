@@ -241,7 +241,7 @@ func TestFollowerBehindTheLogStartBeginsInsideABatch(t *testing.T) {
 			e.awaitInSync()
 			time.Sleep(2 * watermarkDelay) // It learns the high watermark.
 			part := e.dial(p.follower).Fetch(topic, 0, 4)
-			e.sees("its log start, its records and the code below them", fmt.Sprint(4, 5, bt.ErrOffsetOutOfRange),
+			e.sees("its log start, its records and the code below them", fmt.Sprint(4, 5, bt.ErrNotLeader),
 				part.LogStartOffset, e.numberedIn(part, 4), e.dial(p.follower).Fetch(topic, 0, 3).ErrorCode)
 			e.wantAtRest()
 			e.kill(p.follower)

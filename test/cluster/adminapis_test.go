@@ -92,7 +92,11 @@ func TestN08N26N42N43N45N47AdminAPIsOfAHealthyCluster(t *testing.T) {
 		o.is("code and log start", []any{deleted.ErrorCode, deleted.LowWatermark}, "[0 3]")
 		for _, n := range o.Nodes {
 			conn := brokertest.Dial(o, n.Addr)
-			o.is("below the log start", conn.Fetch(topic, 0, 2).ErrorCode, 1)
+			below := brokertest.ErrNotLeader // Only the leader knows that no replica has the offset.
+			if n.ID == 1 {
+				below = brokertest.ErrOffsetOutOfRange
+			}
+			o.is("below the log start", conn.Fetch(topic, 0, 2).ErrorCode, below)
 			o.is("log start", conn.Fetch(topic, 0, 3).LogStartOffset, 3)
 			move := &kmsg.AlterReplicaLogDirsRequest{Dirs: []kmsg.AlterReplicaLogDirsRequestDir{{Dir: n.DataDir,
 				Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: topic.Name, Partitions: []int32{0}}}}}}
