@@ -58,9 +58,9 @@ BESIDE_KAFKA = -dirs $(FIGURES_DIR) -systems millrace,kafka
 
 STEP_life             = life -quick -dir $(FIGURES_DIR) -results $(@D)/life.results -rows stored,steady,peak,fast,link,slow \
 	-producers 8,32 -mb 200 -peak-time 2s -warm-max 5m $(RECORDS)
-STEP_cluster          = $(BESIDE_KAFKA) -rows throughput,fsync,catchup,overload -warm-max 5m -warm-more 30s -repeats 2 -mb 600 \
-	-throughput-partitions 100 -producers 32 -overload-producers 8 -long 70s -limit 24m
-STEP_one-broker       = $(BESIDE_KAFKA) -rows one-broker -warm-max 90s -repeats 2
+STEP_cluster          = $(BESIDE_KAFKA) -rows throughput,fsync,catchup,overload -warm-max 5m -warm-more 2m -repeats 2 -mb 600 \
+	-throughput-partitions 100 -producers 32 -overload-producers 8 -long 70s
+STEP_one-broker       = $(BESIDE_KAFKA) -rows one-broker -warm-max 3m -repeats 2
 STEP_one-broker-fsync = $(BESIDE_KAFKA) -rows one-broker-fsync -warm-max 40s
 STEP_volume           = $(BESIDE_KAFKA) -rows cold-consumer,saturated-wide -warm-max 30s
 STEP_failover         = $(BESIDE_KAFKA) -rows kill,freeze,stop,partitions

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/bench"
 	"millrace/bench/internal/figures"
 	"millrace/bench/sample"
 	"millrace/bench/volume"
@@ -122,20 +123,20 @@ func (l *life) replayUnderQuota(ctx context.Context, at *site, s *sample.Stream,
 
 // timeReplay has a franz-go consumer at its defaults read a topic, and compare each record.
 func (at *site) timeReplay(ctx context.Context, h *sample.History, m *measurement, way figures.Replay) error {
-	before, _ := at.cpuTime() // The second reading fails too.
+	before := bench.ReadJVMTime(at.pids()...)
 	began := time.Now()
 	bytes, err := at.replayBytes(ctx, h)
 	if err != nil {
 		return err
 	}
 	elapsed := time.Since(began)
-	after, err := at.cpuTime()
+	used := bench.ReadJVMTime(at.pids()...).Minus(before)
 
 	records := float64(h.Total())
 	m.add(way.Rate(), records/elapsed.Seconds())
 	m.add(way.Bytes(), bytes)
-	m.add(way.CPU(), (after-before).Seconds()*1e6/records)
-	return err
+	m.add(way.CPU(), (used.All-used.Compilers).Seconds()*1e6/records)
+	return nil
 }
 
 func (l *life) replayFast(ctx context.Context, at *site, s *sample.Stream, m *measurement) error {

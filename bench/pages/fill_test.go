@@ -104,7 +104,7 @@ func TestEveryCaseInWhichKafkaLeadsIsListedWorstFirst(t *testing.T) {
 |---|---|--:|--:|--:|
 | Another node stops | Errors | 2.0 | 0 | - |
 | Catch-up on records of 1 KB | CPU, s/GB | 34 | 10 | 3.4 |
-| 32 producers of random values | CPU, µs a record | 12 | 10 | 1.2 |
+| 32 producers of uncompressed text | CPU, µs a record | 12 | 10 | 1.2 |
 | | MB/s | 5.0 (4.0-9.0) | 10 | 0.50 |
 | A new load | A new share, % (either side may lead) | 9.0 | 10 | 0.90 |
 | Start to ready, s |  | 11 | 10 | 1.1 |

@@ -116,7 +116,7 @@ func tables() []table {
 }
 
 func throughput() []line {
-	return lines(of("100 partitions, 32 producers", "32 producers of random values"), rate(), clusterCPU())
+	return lines(of("100 partitions, 32 producers", "32 producers of uncompressed text"), rate(), clusterCPU())
 }
 
 func overload() []line {
