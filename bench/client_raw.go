@@ -48,7 +48,7 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*rawLoad, error) {
 	r.phase = "preparing"
 	l := &rawLoad{settings: s}
 	var err error
-	l.content, err = s.content()
+	l.content, err = s.content(r.options.Sample)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/pierrec/lz4/v4"
@@ -36,11 +37,19 @@ func newContent(records, size int, codec string) (*content, error) {
 	return contentOf(values, codec)
 }
 
-func (s *Settings) content() (*content, error) {
+func (s *Settings) content(sample []byte) (*content, error) {
+	if sample != nil {
+		return contentOf(CutValues(sample, s.Batch, s.Size), "lz4")
+	}
 	if s.LogLines {
 		return contentOf(logLines(s.Batch), s.Codec)
 	}
 	return newContent(s.Batch, s.Size, s.Codec)
+}
+
+// CutValues returns so many consecutive pieces of a sample, which must be large enough.
+func CutValues(sample []byte, records, size int) [][]byte {
+	return slices.Collect(slices.Chunk(sample[:records*size], size))
 }
 
 func contentOf(values [][]byte, codec string) (*content, error) {

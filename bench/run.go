@@ -61,6 +61,8 @@ type Options struct {
 	OnInterval   func(part string, i Interval, first bool)
 	Replicas     int               // The replication factor of the topics; 0 leaves it to the cluster.
 	TopicConfigs map[string]string // These override the workload's.
+	// Sample, if not nil, is real records one after the other. A raw load cuts its values from it, and sends them in lz4.
+	Sample []byte
 	// FromPageCache spares topics the fsync that millrace makes by default for acks=all on one replica, and other brokers do not.
 	FromPageCache bool
 	Parts         []int       // The numbers of the parts to run, from 1; nil runs all.

@@ -67,7 +67,7 @@ func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, er
 	if err != nil {
 		return nil, err
 	}
-	batch, err := s.content()
+	batch, err := s.content(r.options.Sample)
 	if err != nil {
 		return nil, err
 	}

@@ -93,6 +93,7 @@ func (c *cluster) transactions(ctx context.Context) error {
 // runWorkload counts the usage of all nodes.
 func (c *cluster) runWorkload(ctx context.Context, o bench.Options) ([]*bench.Figures, error) {
 	o.Broker, o.BrokerPID = c.node(1).Address, c.node(1).PID
+	o.Sample = c.sample
 	for _, n := range c.nodes[1:] {
 		o.PeerPIDs = append(o.PeerPIDs, n.PID)
 	}

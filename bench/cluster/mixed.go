@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -9,8 +8,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/bench"
 	"millrace/bench/wire"
@@ -48,14 +45,18 @@ func mixedClasses() []clientClass {
 
 // classResult is what the clients of a class have met.
 type classResult struct {
-	mu    sync.Mutex
-	waits []time.Duration
+	mu     sync.Mutex
+	waits  []time.Duration
+	inTime int // the answers that came before the end
 }
 
-func (r *classResult) add(wait time.Duration) {
+func (r *classResult) add(began, end time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.waits = append(r.waits, wait)
+	r.waits = append(r.waits, time.Since(began))
+	if time.Now().Before(end) {
+		r.inTime++
+	}
 }
 
 // measureMixed reports the waits of each class of client, all of which saturate one leader.
@@ -71,7 +72,7 @@ func (c *cluster) measureMixed(ctx context.Context) error {
 		slices.Sort(waits)
 		c.reportPaired(mixedLoad+": "+class.name+", median wait, ms", 1000*waits[len(waits)/2].Seconds())
 		c.reportPaired(mixedLoad+": "+class.name+", longest wait, ms", 1000*waits[len(waits)-1].Seconds())
-		total += len(waits) * class.batches * class.records * recordBytes
+		total += results[i].inTime * class.batches * class.records * recordBytes
 	}
 	c.reportPaired(mixedLoad+": MB/s", float64(total)/1e6/mixedTime.Seconds())
 	return nil
@@ -103,7 +104,7 @@ func (c *cluster) runMixed(ctx context.Context) (results []classResult, err erro
 	var clients sync.WaitGroup
 	end := time.Now().Add(mixedLead + mixedTime)
 	for i, class := range classes {
-		frames, err := class.frames(topics[i])
+		frames, err := class.frames(topics[i], c.sample)
 		if err != nil {
 			return nil, err
 		}
@@ -119,25 +120,34 @@ func (c *cluster) runMixed(ctx context.Context) (results []classResult, err erro
 	return results, context.Cause(running)
 }
 
-// frames returns requests that together write to all partitions.
-func (class clientClass) frames(topic string) (frames [][]byte, err error) {
-	values := make([][]byte, class.records)
+// batch returns a batch of random values, or of a sample's. Those are in lz4, unless the class is one of zstd.
+func (class clientClass) batch(sample []byte) ([]byte, error) {
+	values, codec := make([][]byte, class.records), "none"
 	for i := range values {
 		values[i] = make([]byte, recordBytes)
 		rand.Read(values[i][:recordBytes/max(class.expansion, 1)])
 	}
-	var compress wire.Compress
+	if sample != nil {
+		values, codec = bench.CutValues(sample, class.records, recordBytes), "lz4"
+	}
 	if class.expansion > 0 {
-		zstd, err := kgo.DefaultCompressor(kgo.ZstdCompression())
-		if err != nil {
-			return nil, err
-		}
-		compress = func(records []byte) ([]byte, int8) {
-			packed, codec := zstd.Compress(new(bytes.Buffer), records)
-			return packed, int8(codec)
-		}
+		codec = "zstd"
+	}
+
+	compress, err := bench.Compressor(codec)
+	if err != nil {
+		return nil, err
 	}
 	batch, _ := wire.AppendBatch(nil, values, time.Now().UnixMilli(), compress)
+	return batch, nil
+}
+
+// frames returns requests that together write to all partitions.
+func (class clientClass) frames(topic string, sample []byte) (frames [][]byte, err error) {
+	batch, err := class.batch(sample)
+	if err != nil {
+		return nil, err
+	}
 
 	partitions := make([]int32, mixedPartitions)
 	for i := range partitions {
@@ -172,7 +182,7 @@ func (class clientClass) produce(ctx context.Context, address string, frame []by
 		if err != nil {
 			return fmt.Errorf("%s: %w", class.name, err)
 		}
-		result.add(time.Since(began))
+		result.add(began, end)
 	}
 	return ctx.Err()
 }

@@ -12,6 +12,7 @@ import (
 
 	"millrace/bench"
 	"millrace/bench/peer"
+	"millrace/bench/sample"
 )
 
 const (
@@ -31,6 +32,7 @@ type options struct {
 	settings, kafkaSettings                []string
 	rounds, repeats, megabytes, partitions int
 	long, warmMax, warmMore                time.Duration
+	sample                                 []byte // see bench.Options
 
 	// These apply to the rows of contestRows.
 	widths, producers []int
@@ -113,11 +115,26 @@ func (o *options) flags(knownRows []string) *flag.FlagSet {
 	numbersFlag(flags, &o.floods, "overload-producers", "the `NUMBERS` of producers in the row overload", 1, producersMax)
 	flags.DurationVar(&o.latencyTime, "latency-time", time.Minute, "how long the row latency measures each rate")
 	flags.StringVar(&o.chart, "chart", "", "an SVG `FILE` in which the row latency draws its percentiles against the rate")
+	flags.Func("records", "a `FILE` of real records, from which the raw loads cut their values, to send them in lz4", o.readSample)
 	flags.StringVar(&o.saveFile, "save", "", saveHelp)
 	flags.StringVar(&o.profiles, "profile", "",
 		"a `DIRECTORY` for CPU profiles of the millrace nodes, from further runs of throughput and overload")
 	flags.BoolVar(&o.sync, "sync", true, "write back the files after each run whose CPU is compared, so that the host's CPU includes it")
 	return flags
+}
+
+func (o *options) readSample(path string) error {
+	corpus, err := sample.Read(path, "", 2*sample.RepeatedBytesMin)
+	if err != nil {
+		return err
+	}
+	for _, r := range corpus.Records {
+		o.sample = append(o.sample, r.Value...)
+	}
+	if len(o.sample) < sample.RepeatedBytesMin {
+		return fmt.Errorf("its values have %d bytes: take at least %d", len(o.sample), sample.RepeatedBytesMin)
+	}
+	return nil
 }
 
 // brokerFlags adds the flags that name the programs and their settings.
@@ -183,6 +200,8 @@ func (o *options) settle() error {
 		return errors.New("-chart needs the row latency")
 	case o.saveFile != "" && len(o.dirs) > 1:
 		return errors.New("-save holds the figures of one directory: name it with -dirs")
+	case o.saveFile != "" && o.sample != nil:
+		return errors.New("-save holds the figures of the manual's loads: leave out -records")
 	case !slices.ContainsFunc(o.systems, o.measures):
 		return fmt.Errorf("none of the rows %v applies to the systems %v", o.rows, o.systems)
 	}
