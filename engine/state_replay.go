@@ -194,6 +194,7 @@ func (r *replay) correctLocked() {
 		if e.Start < r.next && history.At(e.Start) < e.Epoch {
 			r.differ("leader epoch %d begins at offset %d", e.Epoch, e.Start)
 			history.List = history.Insert(e)
+			sh.leaderEpoch.Store(max(sh.leaderEpoch.Load(), e.Epoch))
 		}
 	}
 
