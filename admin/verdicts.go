@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"slices"
 
 	"millrace/access/acl"
@@ -89,4 +90,7 @@ func (g *groupDetail) addUnassigned(judged []progress.Partition) {
 				groupOffset{Topic: p.Topic, Partition: p.Partition, Offset: p.Start, Lag: p.Lag, End: p.Start + p.Lag})
 		}
 	}
+	slices.SortFunc(g.UncommittedList, func(a, b groupOffset) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 }

@@ -14,8 +14,14 @@ import (
 func awaitText(t *testing.T, b *bt.Broker, path, pattern string) {
 	t.Helper()
 	wanted := regexp.MustCompile(pattern)
+	var body string
+	defer func() {
+		if !wanted.MatchString(body) {
+			t.Logf("the last answer: %.2000s", body)
+		}
+	}()
 	bt.Eventually(t, path+" has "+pattern, func() bool {
-		_, body := b.AskAdmin(t, "GET", path)
+		_, body = b.AskAdmin(t, "GET", path)
 		return wanted.MatchString(body)
 	})
 }
