@@ -83,8 +83,9 @@ func configRules() []configRule {
 				t := r.Topic(overrides)
 				return t.CleanupDelete && t.RetentionBytes >= 0
 			}),
-		settingRule("flush", "A flush config now turns off the fsync of acks=all where only one replica is in sync. From the restart "+
-			"it does not, which slows those producers. To stay without that fsync, give the nodes MILLRACE_ACKS_FSYNC=false beforehand.",
+		settingRule("flush", "In 0.10.0, a flush config turns off the fsync of acks=all where only one replica is in sync. "+
+			"From the restart it does not, which slows those producers. "+
+			"To stay without that fsync, give the nodes MILLRACE_ACKS_FSYNC=false beforehand.",
 			(*config.Resolver).ExpectsFewerFsyncs),
 		settingRule("codec", "From the restart, a codec in compression.type is applied on arrival. "+
 			"The batch must then fit max.message.bytes, and share consumers need the codec.",

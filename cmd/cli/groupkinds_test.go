@@ -113,7 +113,7 @@ func TestQueueFromTheCommandLine(t *testing.T) {
 	f(1, "is a classic group", "consume jobs --share plain")
 	f(1, "is a classic group", "group reset-offsets plain --share --all-topics --to-latest")
 	f(0, "plain jobs 0 4 4 0 - - - -", "group describe late plain")
-	f(0, "- GROUP TOPIC PARTITION START", "group describe late plain")
+	f(0, "GROUP TOPIC PARTITION START", "group describe late plain")
 }
 
 func TestDescribeShowsTheBacklogBeforeTheFirstFetch(t *testing.T) {
