@@ -127,7 +127,7 @@ func TestHeadlineHasOneLoadBesideItsWorstCase(t *testing.T) {
 	wantLines(t, r, "headline",
 		"| Peak rate of 8 producers | 3.0 (2.0-4.5) | 0.80 (0.40-1.6) | zstd, 32 producers |",
 		"| Bytes at rest | 0.20 (0.10-0.40) | 0.40 | zstd |",
-		"| Bytes to a consumer | 1.0 | 3.0 | lz4, a replay over loopback |")
+		"| Bytes of that replay | 1.0 | 3.0 | lz4, a replay over loopback |")
 
 	setLife(r, figures.PeakWithoutCompression(fewProducers), figures.SmallBatches, 25, 50)
 	wantLines(t, r, "compression", "| 8 producers | 0.85 (0.80-0.90) | 1.0 |")

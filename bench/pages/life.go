@@ -67,7 +67,7 @@ func (w *writer) needed(figure, shape string, r ratios) ratios {
 // headline sets each figure of one load beside the worst mean of its variants, in any shape.
 func (w *writer) headline() string {
 	var text strings.Builder
-	text.WriteString("| Figure | Ratio to Kafka | Worst ordinary case | Which is |\n|---|--:|--:|---|\n")
+	text.WriteString("| Figure | Ratio to Kafka | Worst ordinary case | That case |\n|---|--:|--:|---|\n")
 	for _, h := range headlines() {
 		var worst ratios
 		worstDeficit, which := 0.0, "-"

@@ -39,11 +39,12 @@ func headlines() []headlineRow {
 		{"End-to-end latency, p50", only(figures.SteadyP50)},
 		{"End-to-end latency, p99", only(figures.SteadyP99)},
 		{"Bytes to a follower", only(figures.ToFollower)},
-		{"Bytes to a consumer", append(only(figures.ToConsumer), replays(figures.Replay.Bytes)...)},
+		{"Bytes to a live consumer", only(figures.ToConsumer)},
 		{"Bytes to the device", only(figures.ToDevice)},
 		{"Bytes at rest", only(figures.AtRest)},
 		{"Rate of a replay " + string(link), replays(figures.Replay.Rate)},
-		{"Its CPU", replays(figures.Replay.CPU)},
+		{"Bytes of that replay", replays(figures.Replay.Bytes)},
+		{"CPU of that replay", replays(figures.Replay.CPU)},
 	}
 }
 
