@@ -88,7 +88,7 @@ var rules = []rule{
 	{"refusal raises the partition epoch", 135},
 	{"last replica cannot resign", 93},
 	{"new epoch after a resignation", 31},
-	{"partition epoch in elections", 1599},
+	{"partition epoch in elections", 23869},
 	{"unclean election ends the ELR", 9},
 	{"reassignment waits for new replicas", 0},
 	{"reassignment keeps eligible replicas", 20},

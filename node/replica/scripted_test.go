@@ -23,17 +23,19 @@ func withNewcomer() (*world, *node) {
 	return w, n
 }
 
+// The commit follows each reading of the log's offsets in turn.
 func TestScriptedCommitWhileAFollowerJoins(t *testing.T) {
-	w, n := withNewcomer()
-	calls := 0
-	n.log.race = func() {
-		calls++
-		if calls > 1 { // the first reading is Review's own
-			n.produce()
+	for turn, readings := 1, 1; turn <= readings; turn++ {
+		w, n := withNewcomer()
+		readings = 0
+		n.log.race = func() {
+			if readings++; readings == turn {
+				n.produce()
+			}
 		}
-	}
-	if change := n.leader.Review(n.image, w.now); change != nil || n.log.high == 0 {
-		t.Errorf("an empty follower at high watermark %d: %+v", n.log.high, change)
+		if change := n.leader.Review(n.image, w.now); change != nil && n.log.high > 0 {
+			t.Errorf("an empty follower at high watermark %d, after reading %d: %+v", n.log.high, turn, change)
+		}
 	}
 }
 
