@@ -111,7 +111,7 @@ func TestLevelAndRatioOfCompressedBatchesAgreeWithDu(t *testing.T) {
 				levels[i] = float64(space.LevelBytes)
 			}
 			if elapsed > retention {
-				peaks[i] = max(peaks[i], float64(b.Du(f.Topic, 0)))
+				peaks[i] = max(peaks[i], f.du(t)) // not in blocks, which XFS allocates ahead and takes back when needed
 			}
 		}
 	}
