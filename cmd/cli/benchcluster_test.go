@@ -78,11 +78,11 @@ func TestBenchOnACluster(t *testing.T) {
 	t.Parallel()
 	c := brokertest.StartCluster(t, 3, "group.initial.rebalance.delay.ms=0")
 	var running sync.WaitGroup
-	for _, test := range []func(*testing.T, *brokertest.Cluster){benchAtDefaults, benchInTwoProcesses, benchBacklog, benchTwoClusters,
-		benchWithADriver} {
+	for _, test := range []func(*testing.T, *brokertest.Cluster){benchAtDefaults, benchInTwoProcesses, benchBacklog, benchWithADriver} {
 		running.Go(func() { test(t, c) })
 	}
 	running.Wait()
+	benchTwoClusters(t, c) // Alone, since the bytes between nodes are unknown while other clients write.
 	if topics, groups := topicsOf(t, c.Nodes[0].Addr), groupsOf(t, c.Nodes[0].Addr); len(topics)+len(groups) > 0 {
 		t.Errorf("%v and %v are left", topics, groups)
 	}
