@@ -73,8 +73,15 @@ func TestLongGroupIDsKeepMetricsSmall(t *testing.T) {
 		b.must("", "group", "reset-offsets", strings.Repeat("注", 10_000)+last, "--topic", "a", "--to-earliest", "--execute")
 	}
 	metrics := b.http("GET", "/metrics", "")
-	if series, repeats := strings.Count(metrics, "millrace_group_lag{"), strings.Count(metrics, "注"); series != 2 || repeats > 1000 {
-		t.Errorf("%d series with %d characters of the ids", series, repeats)
+	if series := strings.Count(metrics, "millrace_group_lag{"); series != 2 {
+		t.Errorf("%d series of lag for two groups", series)
+	}
+
+	// The groups' health adds further series once it has been judged.
+	for line := range strings.Lines(metrics) {
+		if repeats := strings.Count(line, "注"); repeats > 500 {
+			t.Errorf("%.40s has %d characters of an id", line, repeats)
+		}
 	}
 }
 
