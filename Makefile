@@ -228,7 +228,7 @@ test-model-rules:
 	MILLRACE_TEST_RULES=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestRulesAreNeeded$$' ./node/replica
 
 # Rolling upgrades under load from RELEASED, the last release, whose level is the lowest that is served. It is built from git.
-RELEASED ?= 093a164
+RELEASED ?= fe96396
 test-upgrade: bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 20m \
 		-run '^Test(N62RollingUpgradeFrom|N62RollingUpgradeServesMQTT|N62LastRelease|V14|O87)' $(CLUSTERTEST) ./test/tier

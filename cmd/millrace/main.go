@@ -9,7 +9,7 @@ import (
 
 // version is the number of this release. The Makefile reads it for the packages, the image and the chart. It is a variable, so that
 // the linker can give a build another name.
-var version = "0.11.0"
+var version = "0.12.0"
 
 func main() {
 	os.Exit(cli.Main(version))
