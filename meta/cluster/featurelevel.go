@@ -41,10 +41,12 @@ const (
 
 	LevelUnpack Level = 16 // copies of an append may differ in their form; compression.type alone decides which batches are kept
 
+	LevelFraming Level = 17 // an append notes that its snappy is framed
+
 	// LevelFloor is the lowest level at which a node serves. Lower ones occur only in stored state, which a start raises,
 	// so no feature checks for them.
 	LevelFloor = LevelSafeAcks
-	LevelMax   = LevelUnpack
+	LevelMax   = LevelFraming
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.

@@ -17,6 +17,7 @@ func ChangesBetween(from, to Level) (changes []string) {
 			"millrace.compress.after.ms is set. retention.bytes counts compressed bytes, and so keeps more records."},
 		{LevelUnpack, "compression.type replaces millrace.keep.compressed, which can leave the nodes' settings afterwards. " +
 			"Every topic keeps its compression, and new topics get the present default."},
+		{LevelFraming, "Snappy that arrives from now on keeps its producer's framing also after compression at rest."},
 	} {
 		if from < c.level && c.level <= to {
 			changes = append(changes, fmt.Sprintf("Level %d: %s", c.level, c.text))
