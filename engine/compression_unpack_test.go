@@ -311,3 +311,44 @@ func TestArchiveInTheOtherFormRepairsACompactedLog(t *testing.T) {
 		r.wantStored(archive)
 	}
 }
+
+// In a compacted log, an archive repairs a chunk only if its appends can be brought to the chunk's size.
+func TestChunkWithALargeBatchIsRepairedFromAPackedCopy(t *testing.T) {
+	var large []string // 7 MB
+	for n := range 7000 {
+		large = append(large, fmt.Sprintf("large%d=%s", n, strings.Repeat(fmt.Sprintf("%010d", n), 100)))
+	}
+
+	f := func(name string, smallAppends int, asRelease11 bool, wantPacked int) {
+		t.Run(name, func(t *testing.T) {
+			settings := ShardConfig{CleanupCompact: true}
+			leader := newLeader(t, settings)
+			leader.fillPacked(model.CodecLZ4, smallAppends, 20)
+			putPacked(t, leader.s, leader.Shard, model.CodecZstd, -1, 0, large...)
+			end := leader.State().LogEnd
+			leader.SetReplicatedEnd(end)
+			archive := leader.stored()
+
+			r := &testReplica{t: t, disk: disktest.New(2), settings: settings, chunkBytes: chunkformat.ChunkBytes}
+			r.open()
+			if asRelease11 { // It unpacked up to 32 MiB.
+				r.must(appendStored(r.Shard, r.canonical(archive)))
+			}
+			r.catchUp(leader)
+			r.compact()
+			r.compress()
+			r.wantShape(fmt.Sprint("c0-", end-1))
+			r.wantPacked(wantPacked)
+
+			r.s.SetUpkeep(Upkeep{CleanInterval: math.MaxInt64})
+			r.flip(0, inRecords)
+			r.wantDamage(fmt.Sprint("0-", end-1))
+			r.must(r.repairFirst([]Donor{func(q patch.Request) (patch.Offer, error) { return patch.OfferArchived(archive, r.identity, q), nil }}))
+			r.restart(disktest.CrashMix)
+			r.wantDamage("")
+			r.wantStored(archive)
+		})
+	}
+	f("unpacked by 0.11.0", 0, true /* asRelease11 */, 0)
+	f("packed behind unpacked ones", 200, false /* asRelease11 */, 1)
+}

@@ -158,7 +158,8 @@ func (c *patchCollector) piece() ([]byte, error) {
 }
 
 // inFormOf returns the canonical form of offered appends if that has the size of the damage, and else the appends. Where headers are
-// damaged, only the size shows that they are the same records.
+// damaged, only the size shows that they are the same records. Twice the size has room for a large append that had a chunk to itself, but
+// not for one that stayed packed in a chunk with others.
 func inFormOf(target patch.Target, appends []byte, identity uint32) []byte {
 	if int64(len(appends)) < target.Bytes {
 		canonical := unpacking.Canonical(appends, identity, 2*min(target.Bytes, unpacking.AppendBytesMax))

@@ -14,17 +14,20 @@ import (
 )
 
 const (
-	// AppendBytesMax limits the canonical form of an append that is unpacked. Each reader of its chunk needs all of it in memory.
+	// AppendBytesMax is the format's limit on a compressed chunk. Release 0.11.0 has unpacked appends up to it.
 	AppendBytesMax = 32 << 20
+	// unpackedBytesMax limits the canonical form of an append that is unpacked for a chunk. Encoding takes several times that memory, and
+	// each reader needs all of it, whereas a packed append is sent as it is.
+	unpackedBytesMax = 2 * chunkformat.ChunkBytes
 	// expansionMax limits the work and the chunks that a byte from a producer can cause. A batch beyond it has little left to save.
 	expansionMax = 256
-	// bufferBytesKept limits what an Encoder holds on to after an unusual chunk.
-	bufferBytesKept = 2 * chunkformat.ChunkBytes
 )
 
-// Unpacks reports whether an append is a packed one that may be unpacked.
-func Unpacks(h *model.AppendHeader) bool {
-	return h.Packed() && packed.CanonicalBytesMax(h) <= min(AppendBytesMax, expansionMax*int64(h.Length))
+// Unpacks reports whether an append is a packed one that may be unpacked for a chunk.
+func Unpacks(h *model.AppendHeader) bool { return unpacksWithin(h, unpackedBytesMax) }
+
+func unpacksWithin(h *model.AppendHeader, room int64) bool {
+	return h.Packed() && packed.CanonicalBytesMax(h) <= min(room, AppendBytesMax, expansionMax*int64(h.Length))
 }
 
 // Bytes returns an upper bound on the size of an append in a chunk, which is close if it is unpacked.
@@ -52,15 +55,12 @@ type Encoder struct {
 // Encode is chunkformat.Encoder.Encode. With unpack it stores the canonical form instead, if that pays. logBytes is the size to which the
 // chunk decodes.
 func (e *Encoder) Encode(dst, appends []byte, identity uint32, unpack bool) (_ []byte, _ chunkformat.Method, logBytes int64) {
-	if unpack {
-		defer e.trim()
-		if e.unpack(appends, identity) {
-			out, method := e.unpacked.Encode(dst, e.canonical, identity)
-			if Pays(int64(len(out)-len(dst)), int64(len(appends))) {
-				return out, method, int64(len(e.canonical))
-			}
-			dst = out[:len(dst)]
+	if unpack && e.unpack(appends, identity, unpackedBytesMax) {
+		out, method := e.unpacked.Encode(dst, e.canonical, identity)
+		if Pays(int64(len(out)-len(dst)), int64(len(appends))) {
+			return out, method, int64(len(e.canonical))
 		}
+		dst = out[:len(dst)]
 	}
 
 	out, method := e.asTheyAre.Encode(dst, appends, identity)
@@ -70,9 +70,9 @@ func (e *Encoder) Encode(dst, appends []byte, identity uint32, unpack bool) (_ [
 // FailedChecks is that of chunkformat.Encoder.
 func (e *Encoder) FailedChecks() int { return e.asTheyAre.FailedChecks() + e.unpacked.FailedChecks() }
 
-// unpack fills e.canonical, and reports whether that differs from appends. A body that cannot be unpacked stays as it was stored, so that
-// it holds up neither its neighbours nor a repair.
-func (e *Encoder) unpack(appends []byte, identity uint32) (differs bool) {
+// unpack fills e.canonical, and reports whether that differs from appends. An append that might take it beyond bytesMax stays as it was
+// stored. So does a body that cannot be unpacked, so that it holds up neither its neighbours nor a repair.
+func (e *Encoder) unpack(appends []byte, identity uint32, bytesMax int64) (differs bool) {
 	e.canonical = e.canonical[:0]
 	copied := 0 // Nothing is copied until an append has been unpacked.
 	for at := 0; at < len(appends); {
@@ -82,7 +82,7 @@ func (e *Encoder) unpack(appends []byte, identity uint32) (differs bool) {
 		}
 
 		end := at + int(h.Length)
-		if Unpacks(&h) {
+		if unpacksWithin(&h, bytesMax-int64(len(e.canonical))) {
 			var err error
 			e.canonical = append(e.canonical, appends[copied:at]...)
 			copied = at
@@ -100,27 +100,10 @@ func (e *Encoder) unpack(appends []byte, identity uint32) (differs bool) {
 	return differs
 }
 
-func (e *Encoder) trim() {
-	if cap(e.canonical) > bufferBytesKept {
-		e.canonical = nil
-		e.reader.Close()
-	}
-}
-
-// Canonical returns whole appends with those unpacked that may be. It returns them as they are if they are invalid, or if the result might
-// exceed bytesMax.
+// Canonical returns whole appends with those unpacked for which bytesMax has room. It returns them as they are if they are invalid.
 func Canonical(appends []byte, identity uint32, bytesMax int64) []byte {
-	var h model.AppendHeader
-	for rest := appends; len(rest) > 0 && bytesMax >= 0; rest = rest[h.Length:] {
-		if h.Parse(rest, identity) != nil || int(h.Length) > len(rest) {
-			return appends
-		}
-		bytesMax -= Bytes(&h)
-	}
-
 	var e Encoder
-	defer e.reader.Close()
-	if bytesMax < 0 || !e.unpack(appends, identity) {
+	if !e.unpack(appends, identity, bytesMax) {
 		return appends
 	}
 	return e.canonical

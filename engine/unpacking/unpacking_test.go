@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"testing"
 
 	"millrace/engine/chunkformat"
@@ -112,14 +113,27 @@ func TestLargeExpansionsStayPackedAndTakeNoMemory(t *testing.T) {
 	f("beyond a chunk", model.CodecSnappy, make([]byte, AppendBytesMax))
 }
 
+func TestAppendBeyondTwoMiBStaysPackedAndHasACanonicalForm(t *testing.T) {
+	below := new(log).add(t, model.CodecSnappy, make([]byte, 2<<20-1000))
+	wantChunk(t, "just below", below, true, below.canonical)
+
+	beyond := new(log).add(t, model.CodecSnappy, make([]byte, 2<<20))
+	wantChunk(t, "just beyond", beyond, true, beyond.stored)
+	if !bytes.Equal(Canonical(beyond.stored, identity, AppendBytesMax), beyond.canonical) {
+		t.Error("it is not unpacked for a repair")
+	}
+}
+
 func TestCanonicalKeepsToItsLimit(t *testing.T) {
 	l := new(log).addOrders(t, model.CodecZstd).addOrders(t, model.CodecNone)
 	size := int64(len(l.canonical))
 	if !bytes.Equal(Canonical(l.stored, identity, 2*size), l.canonical) {
 		t.Error("the appends are not unpacked")
 	}
-	if !bytes.Equal(Canonical(l.stored, identity, size-1), l.stored) {
-		t.Error("the appends are unpacked beyond the limit")
+	large := new(log).add(t, model.CodecSnappy, make([]byte, 100_000)).add(t, model.CodecSnappy, make([]byte, 100_000))
+	want := slices.Concat(large.canonical[:len(large.canonical)/2], large.stored[len(large.stored)/2:])
+	if got := Canonical(large.stored, identity, 150_000); !bytes.Equal(got, want) {
+		t.Errorf("with room for one of two appends the result has %d bytes, want %d", len(got), len(want))
 	}
 	if short := l.stored[:len(l.stored)-1]; !bytes.Equal(Canonical(short, identity, 2*size), short) {
 		t.Error("invalid appends are changed")
