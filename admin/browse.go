@@ -93,9 +93,6 @@ type run struct {
 	Late      int64 // The offsets that are left to browseQuery.Late.
 	Failed    map[int32]string
 	HeldBack  []int32
-
-	// These are always set, since a node of 0.10.0 refuses an answer without them.
-	ComparesAndExports, KnowsCommitted, KnowsLate bool
 }
 
 // count sets what has been passed in a partition.

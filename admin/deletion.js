@@ -29,10 +29,7 @@ export async function describeLoss(kit, deletion) {
   if (loss.refused) return { words: "" };
   const offsets = Object.fromEntries(loss.partitions.map((p) => [p.partition, p.new_start_offset]));
   const lines = [...removedLines(kit, loss), ...expiringLines(kit, loss)];
-  if (!loss.complete) {
-    lines.push("Not all was examined, since a node runs an earlier release or share groups have too many partitions: " +
-      "other records may go, and other groups may lose some.");
-  }
+  if (!loss.complete) lines.push("Not all was examined, since share groups have too many partitions: other groups may lose records too.");
   return { words: lines.length ? "\n\n" + lines.join("\n") : "", offsets };
 }
 

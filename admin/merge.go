@@ -69,8 +69,7 @@ func (v *view) ownRun(ctx context.Context, q browseQuery) (run, error) {
 	if t := v.Image().TopicByID(q.Topic); t != nil {
 		m.topic, m.partitions = t.Name, len(t.Partitions)
 	}
-	out := run{Positions: map[int32]int64{}, Passed: map[int32]tally{}, Failed: map[int32]string{},
-		ComparesAndExports: true, KnowsCommitted: true, KnowsLate: true}
+	out := run{Positions: map[int32]int64{}, Passed: map[int32]tally{}, Failed: map[int32]string{}}
 	var tracks []*track
 	for _, i := range slices.Sorted(maps.Keys(q.Positions)) {
 		t := &track{partition: i, step: 1}

@@ -90,7 +90,7 @@ func newHandlerTest(t *testing.T, settings ...string) *handlerTest {
 	host := node.New(node.Options{Config: broker, Advertised: endpoints, Dirs: &dirs, Cluster: machine,
 		Controller: client, Logger: slog.New(slog.DiscardHandler)})
 	t.Cleanup(host.Close)
-	if err := client.RaiseToFloor(t.Context()); err != nil {
+	if err := client.RaiseToFloor(t.Context(), config.KeepNever); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := client.RegisterBroker(t.Context(),

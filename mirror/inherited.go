@@ -75,12 +75,11 @@ func withKeep(settings *config.Resolver, configs map[string]string) map[string]s
 func (s *Service) inheritKeep(ctx context.Context) error {
 	settings := s.node.Settings()
 	return s.editConfigs(ctx, topicsWhere(s.node.Image(), (*cluster.Topic).Mirroring), func(t *cluster.Topic, configs map[string]string) {
-		// A mirror that began below feature level 12 has stored the value as the topic's own config.
+		// A mirror that began below feature level 12 has stored the value as the topic's own config, where a later one inherits it.
 		const keep = config.KeepCompressed
 		pinned := configs[keep] == "true" && configs[config.Inherited(keep)] == "" && !slices.Contains(t.Mirror.Copied, keep)
-		if pinned && settings.IsUnmigrated() {
+		if pinned && settings.MirrorInheritsKeep(nil) == config.KeepAlways {
 			delete(configs, keep)
-			configs[config.Inherited(keep)] = "true"
 		}
 		maps.Copy(configs, withKeep(settings, configs))
 	})

@@ -112,7 +112,6 @@ func New(o Options) *Node {
 	intentQuery.Answer(n.RPC, n.answerIntent)
 	reserveQuery.Answer(n.RPC, n.answerReservation)
 	limitQuery.Answer(n.RPC, n.answerLimit)
-	staticKeepQuery.Answer(n.RPC, n.answerStaticKeep)
 	roomQuery.Answer(n.RPC, n.answerRoom)
 	unservedQuery.Answer(n.RPC, n.answerUnserved)
 	o.Cluster.OnChange(n.onChange)
@@ -125,9 +124,6 @@ func New(o Options) *Node {
 // onChange runs before the change's proposer is answered, so a topic can be written as soon as it is created.
 func (n *Node) onChange(d cluster.Delta) {
 	n.Access.Apply(d)
-	if now := n.Settings(); now != nil && now.IsUnmigrated() != (d.Image.Level < cluster.LevelUnpack) {
-		d.BrokerConfigs = true // The level decides how they are read.
-	}
 	if d.BrokerConfigs || n.Settings() == nil {
 		n.resolveSettings(d.Image)
 	}

@@ -212,7 +212,6 @@ var rules = append([]rule{
 	{"unpacking changes a segment's log size", logAny},
 	{"another form is not written in place", specimenRot},
 	{"a repair takes a donor's other form", specimenRot},
-	{"a chain is compared by its records", chainForms},
 	{"a chain with removed records differs", chainForms},
 
 	// Retention.

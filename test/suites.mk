@@ -95,7 +95,7 @@ crash-shares:
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
 
 # A cluster of the oldest release that has clusters, and one of 0.9.0, refuse a rolling upgrade and then upgrade as a whole. So does the
-# last release at the level of 0.9.0. Last, a cluster goes to a build with one more level, and back.
+# last release below its own level. Topics of 0.9.0 keep their codecs. Last, a cluster goes to a build with one more level, and back.
 .PHONY: test-upgrade-older
 test-upgrade-older: bin/at-$(COMMIT_0.2.0)/bin/millrace bin/at-$(COMMIT_0.9.0)/bin/millrace bin/at-$(RELEASED)/bin/millrace
 	MILLRACE_TEST_OLDEST=$(CURDIR)/$< MILLRACE_TEST_OLDER=$(CURDIR)/$(word 2,$^) MILLRACE_TEST_RELEASED=$(CURDIR)/$(lastword $^) \

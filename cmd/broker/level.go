@@ -30,19 +30,21 @@ func (b *Broker) settleLevel(ctx context.Context, client *cluster.Client) error 
 // raiseToFloor raises the level unless a node of an earlier release runs, which would stop at the raise or lose its way back.
 func (b *Broker) raiseToFloor(ctx context.Context, client *cluster.Client) error {
 	from := client.Image().Level
+	keep := b.config.StaticKeep()
 	if b.membership != nil {
-		older, err := b.membership.FindOlderPeer(ctx)
-		if err != nil {
+		found, err := b.membership.SurveyFloor(ctx, func() bool { return client.Image().Level >= cluster.LevelFloor })
+		if found == nil {
 			return err
 		}
-		if older != "" && client.Image().Level < cluster.LevelFloor {
-			return belowFloor(from, "the node at "+older+" runs an earlier release")
+		if found.Older != "" {
+			return belowFloor(from, "the node at "+found.Older+" runs an earlier release")
 		}
+		keep = found.Keep
 	}
 
-	err := client.RaiseToFloor(ctx)
+	err := client.RaiseToFloor(ctx, keep)
 	for errors.Is(err, meta.ErrUnknownOutcome) {
-		err = client.RaiseToFloor(ctx)
+		err = client.RaiseToFloor(ctx, keep)
 	}
 	if err != nil {
 		return fmt.Errorf("raise the feature level from %d to %d: %w", from, cluster.LevelFloor, err)

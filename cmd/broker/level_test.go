@@ -15,12 +15,14 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 )
 
 // TestN62KillDuringTheRaiseToTheFloorLosesNothing ends the first start on the first release's data after each change of the disk, by a
 // kill or a power cut. The next start must then hold what an undisturbed one does.
 func TestN62KillDuringTheRaiseToTheFloorLosesNothing(t *testing.T) {
-	stored, settings := diskOf(t, "../../test/storage/testdata/data-4.tar.gz"), parse(t, "/data")
+	dir := filepath.Join(t.TempDir(), "absent") // The small files beside the stores are not simulated, and must not outlast a crash.
+	stored, settings := diskOf(t, "../../test/storage/testdata/data-4.tar.gz", dir), parse(t, dir, config.KeepCompressed, "auto")
 	start := func(disk *disktest.Disk) (content map[string]any, raised bool) {
 		log := &logBuffer{}
 		b, err := openSimulated(settings, disk, newPowerSink(), slog.New(slog.NewTextHandler(log, nil)))
@@ -30,6 +32,10 @@ func TestN62KillDuringTheRaiseToTheFloorLosesNothing(t *testing.T) {
 		defer b.Close(context.Background())
 		if level := b.machine.Image().Level; level != cluster.LevelFloor {
 			t.Fatalf("the start reached level %d", level)
+		}
+
+		if keep := b.machine.Image().BrokerConfigs(cluster.AllBrokers).Configs[config.OldKeepDefault]; keep != "auto" {
+			t.Fatalf("the start has stored %q of the file's %s", keep, config.KeepCompressed)
 		}
 
 		raised = strings.Contains(log.String(), "feature level raised")
@@ -71,14 +77,14 @@ func TestN62KillDuringTheRaiseToTheFloorLosesNothing(t *testing.T) {
 	}
 }
 
-// diskOf returns a simulated disk that has an archived data directory, durably, at /data.
-func diskOf(t *testing.T, archive string) *disktest.Disk {
+// diskOf returns a simulated disk that has an archived data directory, durably, at root.
+func diskOf(t *testing.T, archive, root string) *disktest.Disk {
 	dir, disk := t.TempDir(), disktest.New(1)
 	if out, err := exec.Command("tar", "-xzf", archive, "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
-		path := filepath.Join("/data", name)
+		path := filepath.Join(root, name)
 		if err != nil {
 			return err
 		}

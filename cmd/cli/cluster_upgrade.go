@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"millrace/cmd/cli/remote"
 	"millrace/kafka/adminapi"
 	"millrace/meta/cluster"
+	"millrace/netio/peer"
 )
 
 type upgradeResult struct {
@@ -24,22 +24,6 @@ type upgradeResult struct {
 	Executed bool  `json:"executed"`
 	// Changes says what the new levels do to clients without being asked.
 	Changes []string `json:"changes,omitempty"`
-	// Codecs is set if the upgrade reaches cluster.LevelUnpack.
-	Codecs *codecReport `json:"codecs,omitempty"`
-	// Check is set by a dry run while a node runs an earlier release.
-	Check *upgradeCheck `json:"check,omitempty"`
-}
-
-// text returns the result as lines. If the raise was refused, it has only the check.
-func (r upgradeResult) text(refused bool) string {
-	var lines []string
-	if !refused {
-		lines = append([]string{r.outcome()}, r.Changes...)
-	}
-	if r.Check != nil {
-		lines = append(lines, r.Check.lines()...)
-	}
-	return strings.Join(lines, "\n") + "\n"
 }
 
 // outcome says what has become of the feature level, or would.
@@ -63,28 +47,27 @@ func clusterUpgradeCommand(a *base.App) *cobra.Command {
 		Short: "Finalise a rolling upgrade by raising the feature level",
 		Long: `Raise the feature level after every node was restarted with a newer release. Until then any node can go back to the
 previous release. Afterwards that release refuses to start, and the level cannot be lowered. The command lists the defaults
-that change with the level; --dry-run shows them beforehand.
-
-Run --dry-run also before the first node is upgraded. It then names the changes that can cost data or stop a client and that apply to
-this installation, and says what it could not examine. It needs Describe and DescribeConfigs on the cluster and the topics, and Alter
-on the topics to find those of a mirror.`,
+that change with the level; --dry-run shows them beforehand.`,
 		Args: base.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.Admin(cmd.Context(), func(ctx context.Context, s *remote.Session) error {
 				r, err := upgrade(ctx, s, dryRun)
-				switch {
-				case err != nil && r.Check == nil:
+				if err != nil {
 					return err
-				case asJSON:
-					return cmp.Or(err, a.PrintJSON(r))
 				}
-				_, printErr := fmt.Fprint(a.Out, r.text(err != nil))
-				return cmp.Or(err, printErr)
+				if dryRun && r.From < int16(cluster.LevelFloor) {
+					fmt.Fprintf(a.Err, "warning: this release needs feature level %d: %s\n", cluster.LevelFloor, peer.UpgradeRemedy)
+				}
+				if asJSON {
+					return a.PrintJSON(r)
+				}
+				_, err = fmt.Fprintln(a.Out, strings.Join(append([]string{r.outcome()}, r.Changes...), "\n"))
+				return err
 			})
 		},
 	}
 	flags.AddLocal(cmd)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "change nothing; check whether the level can be raised, and what the upgrade affects")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "change nothing; check whether the level can be raised, and what that changes")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -99,16 +82,10 @@ func upgrade(ctx context.Context, s *remote.Session, dryRun bool) (upgradeResult
 		return upgradeResult{}, errors.New("no node answers at its advertised address; see `millrace cluster status`")
 	}
 	r := upgradeResult{From: level, To: slices.Max(slices.Collect(maps.Values(supported)))}
-	if dryRun && slices.Min(slices.Collect(maps.Values(supported))) < int16(cluster.LevelUnpack) {
-		r.Check = checkUpgrade(readInstallation(ctx, s, v, level, supported))
-	}
 	if r.To == r.From {
 		return r, nil
 	}
 	r.Changes = cluster.ChangesBetween(cluster.Level(r.From), cluster.Level(r.To))
-	if r.From < int16(cluster.LevelUnpack) && int16(cluster.LevelUnpack) <= r.To {
-		r.addCodecs(ctx, s, v)
-	}
 
 	req := kmsg.UpdateFeaturesRequest{ValidateOnly: dryRun,
 		FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: adminapi.FeatureLevel, MaxVersionLevel: r.To, UpgradeType: 1}}}
@@ -118,20 +95,6 @@ func upgrade(ctx context.Context, s *remote.Session, dryRun bool) (upgradeResult
 	}
 	r.Executed = !dryRun
 	return r, remote.Refusal(resp.ErrorCode, resp.ErrorMessage)
-}
-
-// addCodecs must run before the level is raised. Its failure, as for lack of a permission, does not stop the upgrade.
-func (r *upgradeResult) addCodecs(ctx context.Context, s *remote.Session, v *clusterView) {
-	var lines []string
-	var err error
-	if r.Codecs, err = reportCodecs(ctx, s, v); err != nil {
-		lines = []string{fmt.Sprintf("The topics' compression could not be read (%s); see `millrace docs upgrade`.", base.Brief(err))}
-	} else {
-		lines = r.Codecs.sentences()
-	}
-	for _, line := range lines {
-		r.Changes = append(r.Changes, fmt.Sprintf("Level %d: %s", cluster.LevelUnpack, line))
-	}
 }
 
 // readLevels returns the cluster's feature level, and the highest level that each responding broker supports. A broker that reports

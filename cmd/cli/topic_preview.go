@@ -86,8 +86,7 @@ func writePreview(w io.Writer, p *coordinator.Preview) {
 		fmt.Fprintf(w, "Unread records expire sooner for %s, not shown here.\n", base.Count(int64(p.ExpiringLeft), "group"))
 	}
 	if !p.Complete {
-		fmt.Fprintln(w, "Not all was examined, since a node runs an earlier release or share groups have too many partitions: "+
-			"other records may go, and other groups may lose some.")
+		fmt.Fprintln(w, "Not all was examined, since share groups have too many partitions: other groups may lose records too.")
 	}
 }
 

@@ -82,7 +82,10 @@ func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesReques
 	if command.Level == 0 {
 		return errcode.None, nil
 	}
+	if req.ValidateOnly {
+		return onlyOutcome(s.node.Image().Check(command))
+	}
 	ctx, cancel := r.Deadline(req.TimeoutMillis)
 	defer cancel()
-	return onlyOutcome(s.node.RaiseLevel(ctx, command, req.ValidateOnly))
+	return onlyOutcome(s.node.Controller.RaiseLevel(ctx, command))
 }

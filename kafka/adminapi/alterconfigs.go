@@ -206,7 +206,7 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	}
 	current := out.Configs
 	configs, err := s.computed(image, a, scope, current)
-	if err == nil && image.Level >= cluster.LevelUnpack {
+	if err == nil {
 		config.Supersede(current, configs, a.ops)
 	}
 	if err == nil && startsFilling(current, configs) {

@@ -37,8 +37,7 @@ type Preview struct {
 	// Expiring are the groups whose unread records retention keeps for now, but would take sooner than before. The soonest is first.
 	Expiring     []Expiring `json:"expiring_groups"`
 	ExpiringLeft int        `json:"other_expiring_groups"`
-	// Complete is false if share groups have more partitions than are examined, or if a node of 0.10.0 has answered. That examines neither
-	// compaction nor later losses, and may overlook groups.
+	// Complete is false if share groups have more partitions than are examined.
 	Complete bool `json:"complete"`
 	// Refused is set if the topic takes no DeleteRecords, because it is only compacted or a mirror.
 	Refused bool `json:"refused,omitempty"`
@@ -110,17 +109,12 @@ func (s *Service) Preview(ctx context.Context, d *Deletion, sees func(group stri
 		return out, err
 	}
 
-	limits := retention.Of(settings)
-	q := cutsRequest{Topic: t.ID, Before: d.Before, SearchWait: min(wait/2, timeSearchWaitMax), Configs: configs,
-		RetentionSeconds: limits.Age.Seconds(), RetentionBytes: limits.Bytes}
-	if limits.Trims {
-		q.TrimLimit = limits.Bytes
-	}
+	q := cutsRequest{Topic: t.ID, Before: d.Before, SearchWait: min(wait/2, timeSearchWaitMax), Configs: configs}
 	changesConfigs := len(d.Before) == 0
 	if changesConfigs {
 		q.Offsets = groups.offsets(len(t.Partitions))
 	}
-	if changesConfigs && limits.Bytes > 0 {
+	if changesConfigs && retention.Of(settings).Bytes > 0 {
 		q.Writes = s.writeRates(t.Name, groups)
 	}
 	answers, err := s.askForCuts(ctx, t, q)
@@ -128,10 +122,7 @@ func (s *Service) Preview(ctx context.Context, d *Deletion, sees func(group stri
 		return out, err
 	}
 
-	if changesConfigs {
-		out.Complete = len(answers) == len(t.Partitions) && !slices.ContainsFunc(answers, func(a cutAnswer) bool { return !a.Examined })
-	}
-	out.Complete = out.Complete && !partial
+	out.Complete = !partial
 	out.addCuts(answers)
 	out.addGroups(groups, answers, q.Offsets, sees)
 	return out, nil

@@ -1,12 +1,10 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
 
-	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/engine/retention"
 	"millrace/kafka/group/progress"
@@ -33,38 +31,16 @@ type cutsRequest struct {
 	Configs map[string]string
 	Offsets map[int32][]int64 // Those for which Expiries are wanted.
 	Writes  map[int32]float64 // In records a second.
-
-	// A node of 0.10.0 sends and reads only these. A negative one is no limit.
-	RetentionSeconds float64
-	RetentionBytes   int64
-	TrimLimit        int64 // RetentionBytes if that also applies within a segment, or else 0.
 }
 
-// cutAnswer is what becomes of a partition. A node of 0.10.0 sends and reads only the Cut, and only if it has records.
+// cutAnswer is what becomes of a partition.
 type cutAnswer struct {
 	Cut
-	Examined bool  `json:"examined,omitempty"`
-	End      int64 `json:"end,omitempty"` // The high watermark.
+	Examined bool  `json:"examined,omitempty"` // Always set, since a node of 0.11.0 otherwise calls its preview incomplete.
+	End      int64 `json:"end,omitempty"`      // The high watermark.
 	// Expiries are the seconds until retention takes the record at each of the Offsets, or progress.Never unless the change brings that
 	// forward.
 	Expiries []float64 `json:"expiries,omitempty"`
-}
-
-// settingsAfter returns the settings that a shard would have.
-func (s *Service) settingsAfter(q *cutsRequest, shard *engine.Shard) *config.Topic {
-	if q.Configs != nil {
-		return s.node.Settings().Topic(q.Configs)
-	}
-
-	c := shard.Config()
-	c.CleanupDelete = true
-	c.CleanupCompact = c.CleanupCompact && q.TrimLimit == 0
-	c.RetentionBytes = q.RetentionBytes
-	c.RetentionAge = engine.Forever
-	if q.RetentionSeconds >= 0 {
-		c.RetentionAge = time.Duration(min(q.RetentionSeconds*1e9, 1<<62))
-	}
-	return &c
 }
 
 // findCuts answers for partitions that this node leads.
@@ -82,13 +58,11 @@ func (s *Service) findCuts(ctx context.Context, q cutsRequest) (answers []cutAns
 		if err != nil {
 			return nil, err
 		}
-		if a.Records > 0 || q.Configs != nil {
-			answers = append(answers, a)
-			logs = append(logs, log)
-		}
+		answers = append(answers, a)
+		logs = append(logs, log)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(q.SearchWait, timeSearchWaitMax))
+	ctx, cancel := context.WithTimeout(ctx, q.SearchWait)
 	defer cancel()
 	for i := range answers {
 		if a := &answers[i]; a.Records > 0 && ctx.Err() == nil {
@@ -107,7 +81,7 @@ func (s *Service) findCut(ctx context.Context, q *cutsRequest, log tier.Log, des
 	before, given := q.Before[number]
 	switch {
 	case !given:
-		settings := s.settingsAfter(q, shard)
+		settings := s.node.Settings().Topic(q.Configs)
 		if err := s.cutByRetention(ctx, &a, log, settings); err != nil {
 			return a, fmt.Errorf("partition %d: %w", number, err)
 		}
@@ -115,7 +89,7 @@ func (s *Service) findCut(ctx context.Context, q *cutsRequest, log tier.Log, des
 			trimLimit = settings.RetentionBytes
 		}
 		// Only a compaction itself finds out which records later ones supersede.
-		if settings.CleanupCompact && q.Configs != nil {
+		if settings.CleanupCompact {
 			a.Compactable = a.End - a.To
 			a.AtMost = a.AtMost || a.Compactable > 0
 		}

@@ -75,7 +75,7 @@ func (s *Service) answerQuestions(_ context.Context, questions []progress.Questi
 
 		counts := shard.Throughput()
 		*a = progress.Answer{Known: true, Start: state.LogStart, Stable: state.LastStable, End: state.HighWatermark,
-			Limit: state.LogEnd, HasLimit: true,
+			Limit:      state.LogEnd,
 			MissedFrom: counts.MissedFrom.Load(), MissedTo: counts.MissedTo.Load(), DeletedTo: counts.DeletedTo.Load(),
 			FailedReads: counts.FailedReads.Load(), ServedBytes: counts.BytesOut.Load(), ServedFrom: counts.ServedFrom.Load()}
 		if topic.Mirroring() { // Its source may be further.

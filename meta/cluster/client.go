@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"fmt"
+
+	"millrace/meta/config"
 )
 
 // Proposer replicates commands. *meta.Node implements it.
@@ -110,19 +112,26 @@ func (c *Client) RaiseLevel(ctx context.Context, command RaiseLevel) ([]Outcome,
 	return outcomes, c.requireLevel(ctx, command.Level)
 }
 
-// RaiseToFloor raises the level to LevelFloor, unless it is there. The caller must know that no node serves at a lower one. It may be
-// repeated after any failure.
-func (c *Client) RaiseToFloor(ctx context.Context) error {
-	if c.Image().Level >= LevelFloor {
-		return nil
-	}
+// RaiseToFloor raises the level to LevelFloor, unless it is there. keep becomes the default of config.KeepCompressed, so that the nodes'
+// own settings can do without it. The caller must know that no node serves at a lower level. It may be repeated after any failure.
+func (c *Client) RaiseToFloor(ctx context.Context, keep config.Keep) error {
+	for image := c.Image(); image.Level < LevelFloor; image = c.Image() {
+		outcomes, err := c.AlterConfigs(ctx, image.recordKeepDefault(keep))
+		if err != nil {
+			return err
+		}
+		if outcomes[0].Code == ErrConflict { // Another node is raising the level too.
+			continue
+		}
 
-	// A release that lacks the level stops at either command, but names the level only at this one.
-	if err := c.requireLevel(ctx, LevelFloor); err != nil {
+		// A release that lacks the level stops at either command, but names the level only at this one.
+		if err := c.requireLevel(ctx, LevelFloor); err != nil {
+			return err
+		}
+		_, err = c.propose(ctx, ForceLevel{Level: LevelFloor})
 		return err
 	}
-	_, err := c.propose(ctx, ForceLevel{Level: LevelFloor})
-	return err
+	return nil
 }
 
 // requireLevel stops the releases that lack a level from replaying the log.

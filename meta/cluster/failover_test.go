@@ -316,7 +316,7 @@ func TestRaiseToFloorNeedsNoMemberToHaveRegisteredIt(t *testing.T) {
 	m.register(c, OK)
 	m.do(RaiseLevel{LevelFloor}, ErrUnsupportedLevel)
 
-	err := errors.Join(m.RaiseToFloor(t.Context()), m.machine.Restore(appendImage(nil, m.Image())))
+	err := errors.Join(m.RaiseToFloor(t.Context(), "false"), m.machine.Restore(appendImage(nil, m.Image())))
 	if err != nil || m.Image().Level != LevelFloor {
 		t.Errorf("level %d, %v", m.Image().Level, err)
 	}

@@ -45,7 +45,7 @@ const (
 
 	// LevelFloor is the lowest level at which a node serves. Lower ones occur only in stored state, which a start raises,
 	// so no feature checks for them.
-	LevelFloor = LevelSafeAcks
+	LevelFloor = LevelUnpack
 	LevelMax   = LevelFraming
 )
 

@@ -6,18 +6,14 @@ import (
 	"millrace/meta/config"
 )
 
-// Settings returns the effective settings of a broker with these static ones.
+// Settings returns the effective settings of a broker with these static ones. The level must be at least LevelFloor.
 func (i *Image) Settings(static *config.Broker, nodeID int32) *config.Resolver {
-	r := config.NewResolver(static, i.BrokerConfigs(AllBrokers).Configs, i.BrokerConfigs(nodeID).Configs)
-	if i.Level < LevelUnpack {
-		return r.Unmigrated()
-	}
-	return r
+	return config.NewResolver(static, i.BrokerConfigs(AllBrokers).Configs, i.BrokerConfigs(nodeID).Configs)
 }
 
-// RecordKeepDefault returns the command that stores what the nodes' own settings say of config.KeepCompressed. It belongs before a
+// recordKeepDefault returns the command that stores what the nodes' own settings say of config.KeepCompressed. It belongs before a
 // raise to LevelUnpack, and has no effect below that level.
-func (i *Image) RecordKeepDefault(keep config.Keep) AlterConfigs {
+func (i *Image) recordKeepDefault(keep config.Keep) AlterConfigs {
 	all := i.BrokerConfigs(AllBrokers)
 	configs := map[string]string{}
 	maps.Copy(configs, all.Configs)
@@ -48,6 +44,6 @@ func (t *transaction) migrateCompression() {
 	t.delta.BrokerConfigs = true
 
 	if t.next.BrokerConfigs(AllBrokers).Configs[config.OldKeepDefault] == "" {
-		t.alterBroker(&t.next.RecordKeepDefault(config.KeepNever).Resources[0])
+		t.alterBroker(&t.next.recordKeepDefault(config.KeepNever).Resources[0])
 	}
 }

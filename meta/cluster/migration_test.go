@@ -36,13 +36,12 @@ func TestEveryRaiseMigratesCompression(t *testing.T) {
 		m.do(AlterConfigs{[]ResourceConfigs{{Kind: BrokerResource, Broker: 1, Configs: producerConfig()}}}, OK)
 		before := m.Image()
 		m.do(raise, OK)
-		wantCompression(t, before, config.CompressionUncompressed)
 		wantCompression(t, m.Image(), config.CompressionUncompressed)
 
 		// A change that was computed before the raise would undo the migration.
 		stale := ResourceConfigs{Kind: TopicResource, Name: "t", Version: before.TopicByID(testShard.Topic).ConfigVersion}
 		m.do(AlterConfigs{[]ResourceConfigs{stale}}, ErrConflict)
-		m.do(before.RecordKeepDefault(config.KeepAlways), ErrConflict)
+		m.do(before.recordKeepDefault(config.KeepAlways), ErrConflict)
 
 		var snapshot bytes.Buffer
 		if _, err := m.machine.View().WriteTo(&snapshot); err != nil {
@@ -56,12 +55,14 @@ func TestEveryRaiseMigratesCompression(t *testing.T) {
 	}
 }
 
-func TestRecordedDefaultAppliesFromTheRaise(t *testing.T) {
+func TestRaiseToFloorStoresTheDefaultOfTheFilesOnce(t *testing.T) {
 	m := beforeUnpack(t)
-	m.do(m.Image().RecordKeepDefault(config.KeepAuto), OK)
-	wantCompression(t, m.Image(), config.CompressionUncompressed)
-	m.do(RaiseLevel{LevelUnpack}, OK)
-	wantCompression(t, m.Image(), config.CompressionProducer)
+	for _, keep := range []config.Keep{config.KeepAuto, config.KeepNever} {
+		if err := m.RaiseToFloor(t.Context(), keep); err != nil {
+			t.Fatal(err)
+		}
+		wantCompression(t, m.Image(), config.CompressionProducer)
+	}
 }
 
 func TestNewInstallationIsNotMigrated(t *testing.T) {

@@ -22,7 +22,7 @@ const (
 	// CompressionType is the topic config, and its broker-wide default, for the codec of stored and fetched batches.
 	CompressionType = "compression.type"
 
-	// OldKeepDefault is among the cluster-wide configs of an upgraded installation. Earlier releases preserve and ignore it.
+	// OldKeepDefault is among the cluster-wide configs of an upgraded installation.
 	OldKeepDefault = inheritedPrefix + KeepCompressed
 
 	// DormantProducer marks a resource whose compression.type=producer is older than the migration.
@@ -62,19 +62,8 @@ func retiredKeep() *Definition {
 	}
 	return &Definition{Name: KeepCompressed, Scope: ScopeTopic, Standing: Effective, Importance: Low, Type: String,
 		Default: string(KeepNever), Synonyms: same(KeepCompressed), Check: check, Valid: "[false, auto, true]",
-		Doc: "Whether compression.type=producer keeps the producer's codec; from feature level 16 on, set compression.type instead."}
+		Doc: "Whether compression.type=producer keeps the producer's codec; set compression.type instead."}
 }
-
-// Unmigrated returns the resolver of an installation below feature level 16, which reads every config as release 0.10.0 does.
-func (r *Resolver) Unmigrated() *Resolver {
-	next := *r
-	next.unmigrated = true
-	next.defaultTopic = next.parseTopic(nil)
-	return &next
-}
-
-// IsUnmigrated reports whether r is a result of Unmigrated.
-func (r *Resolver) IsUnmigrated() bool { return r.unmigrated }
 
 // For returns the resolver for a topic's name, which Topic.Compression can depend on. It allocates only for MQTTDefaultTopic.
 func (r *Resolver) For(topic string) *Resolver {
@@ -122,16 +111,13 @@ func (r *Resolver) keepInForce(overrides map[string]string) Keep {
 func (r *Resolver) WithholdsCodecs() bool {
 	named := r.static[CompressionType].Value != "" || r.static[KeepCompressed].Value != ""
 	asksForProducer := compressionOf(r.topicValue(CompressionType, nil).Text) == CompressionProducer
-	return !r.unmigrated && named && asksForProducer && !r.keeps(nil)
+	return named && asksForProducer && !r.keeps(nil)
 }
 
 // keep returns the effective value of KeepCompressed for a topic, and its source.
 func (r *Resolver) keep(overrides map[string]string) (Keep, Source) {
 	if set := r.searchKeep(overrides); len(set) > 0 {
 		return KeepOf(set[0].Value), set[0].Source
-	}
-	if r.unmigrated {
-		return KeepNever, SourceDefault
 	}
 	if old, upgraded := r.dynamicAll[OldKeepDefault]; upgraded {
 		return KeepOf(old), SourceDefault
@@ -142,7 +128,7 @@ func (r *Resolver) keep(overrides map[string]string) (Keep, Source) {
 // searchKeep returns the values that are set for KeepCompressed. A new installation ignores auto in a file: the manual of 0.10.0 advised
 // it for what is now the default, and the Helm chart passes it to every release, since it cannot always tell which are new.
 func (r *Resolver) searchKeep(overrides map[string]string) []found {
-	isNew := !r.unmigrated && r.dynamicAll[OldKeepDefault] == ""
+	isNew := r.dynamicAll[OldKeepDefault] == ""
 	return slices.DeleteFunc(r.search(TopicDefinition(KeepCompressed), overrides), func(f found) bool {
 		return isNew && f.Source == SourceStaticBroker && KeepOf(f.Value) == KeepAuto
 	})
@@ -150,7 +136,7 @@ func (r *Resolver) searchKeep(overrides map[string]string) []found {
 
 // choosesProducer reports whether a resource has compression.type=producer in Kafka's meaning.
 func (r *Resolver) choosesProducer(configs map[string]string) bool {
-	return !r.unmigrated && namesProducer(configs) && configs[DormantProducer] == "" && configs[KeepCompressed] == ""
+	return namesProducer(configs) && configs[DormantProducer] == "" && configs[KeepCompressed] == ""
 }
 
 func namesProducer(configs map[string]string) bool {
@@ -158,7 +144,7 @@ func namesProducer(configs map[string]string) bool {
 }
 
 // StaticKeep returns the value of KeepCompressed in the broker's own settings.
-func (r *Resolver) StaticKeep() Keep { return KeepOf(r.static[KeepCompressed].Value) }
+func (b *Broker) StaticKeep() Keep { return KeepOf(b.settings[KeepCompressed].Value) }
 
 // Migrate returns the configs that a topic or broker has after the migration, or nil if they stay as they are. It is part of a Raft
 // command, so its effect must never change.
@@ -171,8 +157,7 @@ func Migrate(configs map[string]string) map[string]string {
 	return next
 }
 
-// Supersede removes from next what would override a client's change of compression.type. next is the result of ops on current, in a
-// migrated installation.
+// Supersede removes from next what would override a client's change of compression.type. next is the result of ops on current.
 func Supersede(current, next map[string]string, ops []Op) {
 	names := func(name string) bool { return slices.ContainsFunc(ops, func(op Op) bool { return op.Name == name }) }
 	if !names(CompressionType) {
@@ -194,7 +179,7 @@ func (r *Resolver) MirrorInheritsKeep(overrides map[string]string) Keep {
 	keep, source := r.keep(overrides)
 	chosen := source <= SourceInherited || (keep == KeepNever && source != SourceDefault)
 	switch {
-	case keep == KeepNever && source == SourceStaticBroker && !r.unmigrated:
+	case keep == KeepNever && source == SourceStaticBroker:
 		return KeepNever
 	case keep == KeepAlways || chosen:
 		return ""
@@ -203,47 +188,26 @@ func (r *Resolver) MirrorInheritsKeep(overrides map[string]string) Keep {
 }
 
 // describeCompression puts into the entry of compression.type what KeepCompressed makes of it, with that setting's values as
-// synonyms. The entries describe the resource of the source own.
-//
-// Below level 16, a resource's own values are shown as release 0.10.0 shows them, so that tools find no drift while nodes are upgraded.
-func (r *Resolver) describeCompression(entries []Entry, overrides map[string]string, own Source) []Entry {
-	d, e := TopicDefinition(KeepCompressed), Find(entries, CompressionType)
+// synonyms.
+func (r *Resolver) describeCompression(entries []Entry, overrides map[string]string) []Entry {
+	e := Find(entries, CompressionType)
 	var values []SynonymValue
 	for _, f := range r.searchKeep(overrides) {
 		values = append(values, f.SynonymValue)
 	}
-	isOwn := func(source Source) bool {
-		return source == own || (own == SourceDynamicBroker && source != SourceDefault)
-	}
 
-	shownAsStored := r.unmigrated && isOwn(e.Source)
-	if compressionOf(strings.TrimSpace(e.Value)) == CompressionProducer && !shownAsStored {
+	if compressionOf(strings.TrimSpace(e.Value)) == CompressionProducer {
 		if !r.keeps(overrides) {
-			e.Value = "uncompressed"
-			e.Applied = true
-			if e.Source == SourceDefault {
-				e.Synonyms[0].Value = e.Value
-			}
+			e.Apply("uncompressed")
 		}
-		if len(values) > 0 && !r.unmigrated {
+		if len(values) > 0 {
 			e.Source = min(e.Source, values[0].Source)
 		}
 	}
-	if len(values) == 0 {
-		return entries
+	if len(values) > 0 {
+		e.Applied = true
+		e.Synonyms = append(e.Synonyms, values...)
+		slices.SortStableFunc(e.Synonyms, func(a, b SynonymValue) int { return int(a.Source) - int(b.Source) })
 	}
-
-	e.Applied = true
-	e.Synonyms = append(e.Synonyms, values...)
-	slices.SortStableFunc(e.Synonyms, func(a, b SynonymValue) int { return int(a.Source) - int(b.Source) })
-	if !r.unmigrated || !isOwn(values[0].Source) {
-		return entries
-	}
-
-	old := d.entry(values)
-	old.Value = values[0].Value
-	old.Source = values[0].Source
-	old.Applied = true
-	at, _ := slices.BinarySearchFunc(entries, old.Name, func(e Entry, name string) int { return strings.Compare(e.Name, name) })
-	return slices.Insert(entries, at, old)
+	return entries
 }

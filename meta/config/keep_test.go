@@ -13,20 +13,15 @@ import (
 type installation struct {
 	name                       string
 	topic, broker, all, static map[string]string
-	unmigrated                 bool
 }
 
 func (in installation) resolver() *Resolver {
-	r := NewResolver(&Broker{settings: settingsOf(in.static)}, in.all, in.broker)
-	if in.unmigrated {
-		r = r.Unmigrated()
-	}
-	return r.For(in.name)
+	return NewResolver(&Broker{settings: settingsOf(in.static)}, in.all, in.broker).For(in.name)
 }
 
 func (in installation) compression() Compression { return in.resolver().Topic(in.topic).Compression }
 
-// released is the rule of release 0.10.0.
+// released is the rule below feature level 16.
 func (in installation) released() Compression {
 	first := func(name string) string {
 		for _, value := range []string{in.topic[name], in.topic[Inherited(name)], in.broker[name], in.all[name], in.static[name]} {
@@ -52,7 +47,7 @@ func (in installation) migrated() installation {
 		return maps.Clone(configs)
 	}
 	next := installation{name: in.name, topic: migrate(in.topic), broker: migrate(in.broker), all: migrate(in.all), static: in.static}
-	next.all[OldKeepDefault] = string(in.resolver().StaticKeep())
+	next.all[OldKeepDefault] = string(KeepOf(in.static[KeepCompressed]))
 	return next
 }
 
@@ -69,7 +64,7 @@ func drawInstallation(random *rand.Rand) installation {
 		return configs
 	}
 
-	in := installation{name: "t", topic: draw(), broker: draw(), all: draw(), static: draw(), unmigrated: true}
+	in := installation{name: "t", topic: draw(), broker: draw(), all: draw(), static: draw()}
 	maybe(in.topic, Inherited(KeepCompressed), "true")
 	maybe(in.topic, "cleanup.policy", "compact", "compact,delete")
 	maybe(in.topic, MQTTTopics, "a/#")
@@ -108,7 +103,6 @@ func TestNoStepOfTheUpgradeChangesCompression(t *testing.T) {
 				t.Fatalf("seed %d, %s: compression %d, want %d, with %+v", seed, step, got, want, in)
 			}
 		}
-		f("below the level", old, want)
 
 		now := old.migrated()
 		f("migrated", now, want)
@@ -123,11 +117,9 @@ func TestNoStepOfTheUpgradeChangesCompression(t *testing.T) {
 		spelled.topic = altered(t, ScopeTopic, now.topic, CompressionType+"="+described.Value)
 		f("with the described value", spelled, want)
 
-		for _, in := range []installation{old, now} {
-			in.topic = maps.Clone(in.topic)
-			in.topic[CompressionType] = "uncompressed"
-			f("the way out", in, CompressionUncompressed)
-		}
+		escaped := now
+		escaped.topic = altered(t, ScopeTopic, now.topic, CompressionType+"=uncompressed")
+		f("the way out", escaped, CompressionUncompressed)
 
 		chosen := now
 		chosen.topic = altered(t, ScopeTopic, now.topic, CompressionType+"=producer")
@@ -169,7 +161,7 @@ func TestOldNameInANewInstallation(t *testing.T) {
 	f(CompressionUncompressed, "K=Auto cleanup.policy=compact")
 }
 
-func TestOldNameIsDescribedOnlyBelowTheLevel(t *testing.T) {
+func TestOldNameIsDescribedAsCompressionType(t *testing.T) {
 	f := func(entries []Entry, want string) {
 		t.Helper()
 		var got []string
@@ -184,12 +176,7 @@ func TestOldNameIsDescribedOnlyBelowTheLevel(t *testing.T) {
 	}
 	keep, producer := map[string]string{KeepCompressed: "true"}, map[string]string{CompressionType: "producer"}
 
-	old := installation{unmigrated: true, all: map[string]string{}}
-	f(old.resolver().DescribeTopic(nil), "uncompressed (default)")
-	f(old.resolver().DescribeTopic(keep), "producer (default), true (topic)")
-	f(old.resolver().DescribeTopic(producer), "producer (topic)")
-	f(old.resolver().DescribeBroker(false), "")
-
+	old := installation{all: map[string]string{}}
 	now := old.migrated().resolver()
 	f(now.DescribeTopic(nil), "uncompressed (default)")
 	f(now.DescribeTopic(keep), "producer (topic)")
@@ -198,7 +185,6 @@ func TestOldNameIsDescribedOnlyBelowTheLevel(t *testing.T) {
 	f(now.DescribeBroker(false), "")
 
 	old.all = keep
-	f(old.resolver().DescribeBroker(false), "true (dynamic default)")
 	f(old.migrated().resolver().DescribeBroker(false), "producer (dynamic default)")
 	f(installation{}.resolver().DescribeTopic(nil), "producer (default)")
 }
@@ -222,12 +208,12 @@ func TestMirrorInheritsKeep(t *testing.T) {
 	keep := func(value string) map[string]string { return map[string]string{KeepCompressed: value} }
 	f(installation{}, "")
 	f(installation{static: keep("auto")}, "")
-	f(installation{unmigrated: true}, KeepAlways)
-	f(installation{all: map[string]string{OldKeepDefault: "false"}}, KeepAlways)
-	f(installation{unmigrated: true, static: keep("auto")}, KeepAlways)
-	f(installation{unmigrated: true, static: keep("false")}, "")
-	f(installation{unmigrated: true, static: keep("true")}, "")
-	f(installation{unmigrated: true, topic: keep("auto")}, "")
+	upgraded := map[string]string{OldKeepDefault: "false"}
+	f(installation{all: upgraded}, KeepAlways)
+	f(installation{all: upgraded, static: keep("auto")}, KeepAlways)
+	f(installation{all: upgraded, static: keep("false")}, KeepNever)
+	f(installation{all: upgraded, static: keep("true")}, "")
+	f(installation{all: upgraded, topic: keep("auto")}, "")
 }
 
 func TestMirrorTopicGetsNoCodecWhenFalseLeavesTheFiles(t *testing.T) {

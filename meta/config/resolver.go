@@ -20,7 +20,6 @@ type Resolver struct {
 	audited      bool
 	hasStore     bool
 	throwaway    bool // not even the cluster state is fsynced
-	unmigrated   bool // see Unmigrated
 	holdsMQTT    bool // see For
 }
 
@@ -203,7 +202,7 @@ func (r *Resolver) Upkeep() Upkeep {
 func (r *Resolver) DescribeTopic(overrides map[string]string) []Entry {
 	entries := r.describe(TopicDefinitions(), overrides)
 	r.applyTimestampBounds(entries, overrides)
-	return r.describeCompression(entries, overrides, SourceTopic)
+	return r.describeCompression(entries, overrides)
 }
 
 // describe returns the DescribeConfigs entries of a topic or group: each effective value, with the values of all sources as synonyms.
@@ -317,10 +316,10 @@ func (r *Resolver) DescribeBroker(own bool) []Entry {
 	}
 
 	if own {
-		return r.describeCompression(entries, nil, SourceDynamicBroker)
+		return r.describeCompression(entries, nil)
 	}
-	clusterWide := &Resolver{dynamicAll: r.dynamicAll, unmigrated: r.unmigrated}
-	entries = clusterWide.describeCompression(entries, nil, SourceDynamicDefaultBroker)
+	clusterWide := &Resolver{dynamicAll: r.dynamicAll}
+	entries = clusterWide.describeCompression(entries, nil)
 	return slices.DeleteFunc(entries, func(e Entry) bool { return e.Source != SourceDynamicDefaultBroker })
 }
 

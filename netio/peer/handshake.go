@@ -51,7 +51,7 @@ const (
 )
 
 // UpgradeRemedy is the way out for a cluster whose running nodes are too old to serve beside this release.
-const UpgradeRemedy = "either run 0.10.0 on every node and `millrace cluster upgrade` first, " +
+const UpgradeRemedy = "either run 0.11.0 on every node and `millrace cluster upgrade` first, " +
 	"or stop all nodes and then start them all with this release"
 
 // handshake is one side's state while a link is set up.

@@ -128,6 +128,9 @@ func unwritable(dir string, err error) error {
 // Add adds a directory on a given file system, without locking or identifying it. It is an alternative to Find.
 func (d *Set) Add(path string, fs diskio.FS) {
 	d.list = append(d.list, &directory{path: path, fs: fs, known: len(d.list) > 0})
+	if d.log == nil {
+		d.log = slog.New(slog.DiscardHandler)
+	}
 }
 
 // EngineOptions returns the engine options for one directory, with the broker-wide limits divided among the directories.

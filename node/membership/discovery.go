@@ -40,6 +40,7 @@ type answer struct {
 	Former  bool // the asker was removed or replaced
 
 	Floor cluster.Level // the lowest feature level at which the responder's program serves
+	Keep  config.Keep   // config.KeepCompressed in its own settings
 
 	Protection Protection
 
@@ -113,7 +114,7 @@ func (a *Agent) serveDiscovery(c *peer.Conn) {
 	if c.SetReadDeadline(time.Now().Add(joinTimeout)) != nil || receiveJSON(c, &q) != nil {
 		return
 	}
-	r := answer{List: a.list, Floor: cluster.LevelFloor, Protection: a.options.Protection}
+	r := answer{List: a.list, Floor: cluster.LevelFloor, Keep: a.options.Settings.StaticKeep(), Protection: a.options.Protection}
 	ours := false
 	if a.serving.Load() {
 		view := a.Meta.Membership()

@@ -8,7 +8,6 @@ import (
 	"millrace/engine/chunkformat"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
-	"millrace/meta/cluster"
 )
 
 // A leader compares the chain with its log to learn whether compaction has removed records that the store still has. Equal sizes count as
@@ -55,9 +54,6 @@ func (s *Service) chainDiffers(l logView) (bool, error) {
 	t := l.tier
 	if !t.Holds() || l.hasBytes(t.Start, t.End, t.Bytes) {
 		return false, nil
-	}
-	if s.image().Level < cluster.LevelUnpack { //rule: a chain is compared by its records; off: true
-		return true, nil
 	}
 
 	entries, err := s.objects.entries(s.ctx, l.id, t)

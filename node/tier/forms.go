@@ -2,27 +2,20 @@ package tier
 
 import (
 	"bytes"
-	"time"
 
 	"millrace/engine/model"
-	"millrace/meta/cluster"
 	"millrace/packed"
 )
 
 // The log and the store each hold an append either packed or in its canonical form, and neither knows which the other has. An upload
 // unpacks, because nothing compresses an object later.
 
-// unpacksUploads reports whether objects may have canonical forms. Below LevelUnpack some node may take those for divergence.
-func unpacksUploads(level cluster.Level, compress bool, compressAfter time.Duration) bool {
-	return level >= cluster.LevelUnpack && compress && compressAfter >= 0
-}
-
 // unpacksNow reports whether an object that is built now unpacks. That takes most of an upload's time, so it gives way to a shutdown, and
 // to a filling disk that has evicted all that is uploaded.
 func (s *Service) unpacksNow(l logView) bool {
 	hurried := l.shard.Store().Shortfall() > 0 && l.state.LogStart >= l.tier.End
 	s.locked(func() { hurried = hurried || s.uploads.stopping })
-	return !hurried && unpacksUploads(s.image().Level, s.settings().Compress, l.config.CompressAfter)
+	return !hurried && s.settings().Compress && l.config.CompressAfter >= 0
 }
 
 // storedAppend is an append whose header is valid.

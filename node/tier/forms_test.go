@@ -2,10 +2,8 @@ package tier
 
 import (
 	"testing"
-	"time"
 
 	"millrace/engine/model"
-	"millrace/meta/cluster"
 	"millrace/packed"
 )
 
@@ -61,17 +59,4 @@ func TestAppendsAreEqualInAnyFormButOnlyWithTheSameRecords(t *testing.T) {
 	f("another epoch", "abc", func(h *model.AppendHeader) { h.LeaderEpoch++ }, false, false)
 	f("another producer", "abc", func(h *model.AppendHeader) { h.ProducerID++ }, false, false)
 	f("a delete horizon", "abc", func(h *model.AppendHeader) { h.Flags, h.DeleteHorizon = model.FlagDeleteHorizon, 5 }, false, true)
-}
-
-func TestUploadsUnpackOnlyWhereAllNodesAndTheSettingsAllowIt(t *testing.T) {
-	f := func(level cluster.Level, compress bool, after time.Duration, want bool) {
-		t.Helper()
-		if got := unpacksUploads(level, compress, after); got != want {
-			t.Errorf("at level %d with compression %t after %v: got %t", level, compress, after, got)
-		}
-	}
-	f(cluster.LevelUnpack, true, 0, true)
-	f(cluster.LevelUnpack-1, true, 0, false)
-	f(cluster.LevelUnpack, false, 0, false)
-	f(cluster.LevelUnpack, true, -1, false)
 }

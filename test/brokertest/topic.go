@@ -259,7 +259,7 @@ const AcksFsync = "millrace.acks.fsync"
 // CompressAfter is the config for the age at which records are compressed on the disk.
 const CompressAfter = "millrace.compress.after.ms"
 
-// KeepCompressed is the config of 0.10.0 that is now read as compression.type.
+// KeepCompressed is the retired config that is read as compression.type.
 const KeepCompressed = "millrace.keep.compressed"
 
 // Decoded returns the configs of a topic that stores decoded appends, whatever producers send.

@@ -134,12 +134,15 @@ func TestOldCompressionSettingConcernsOnlyExistingReleases(t *testing.T) {
 		bt.Want(t, "a plain topic", settings.Topic(nil).Compression, plain)
 		bt.Want(t, "a compacted topic", settings.Topic(map[string]string{"cleanup.policy": "compact"}).Compression, compacted)
 	}
+	upgraded := func(b *config.Broker) *config.Resolver {
+		return config.NewResolver(b, map[string]string{config.OldKeepDefault: string(b.StaticKeep())}, nil)
+	}
 	b, _ := render(t, "").broker("millrace-0")
 	f(config.NewResolver(b, nil, nil), config.CompressionProducer, config.CompressionProducer)
-	f(config.NewResolver(b, nil, nil).Unmigrated(), config.CompressionProducer, config.CompressionUncompressed)
+	f(upgraded(b), config.CompressionProducer, config.CompressionUncompressed)
 
 	b, _ = render(t, "settings: {millrace.keep.compressed: null}").broker("millrace-0")
-	f(config.NewResolver(b, nil, nil).Unmigrated(), config.CompressionUncompressed, config.CompressionUncompressed)
+	f(upgraded(b), config.CompressionUncompressed, config.CompressionUncompressed)
 }
 
 func TestOnlyChangedSettingsRestartNodes(t *testing.T) {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -26,13 +25,10 @@ type codecCluster struct {
 }
 
 func newCodecCluster(t *testing.T, nodes int, settings ...string) codecCluster {
-	released := os.Getenv("MILLRACE_TEST_RELEASED")
-	if released == "" {
-		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
-	}
+	older := programIn(t, "MILLRACE_TEST_OLDER")
 	c := codecCluster{operated{t, bt.NewCluster(t, nodes, settings...)}, map[string]*codecTopic{}}
 	for _, n := range c.Nodes {
-		n.Binary = released
+		n.Binary = older
 	}
 	return c
 }
@@ -90,20 +86,15 @@ func (c codecCluster) check(step string) {
 	}
 }
 
-// restart starts a node with today's program and further settings.
-func (c codecCluster) restart(n *bt.Node, settings map[string]string) {
+// forget restarts a node without the retired setting.
+func (c codecCluster) forget(n *bt.Node) {
 	c.Helper()
 	n.Stop(c)
-	n.Binary = ""
-	for name, value := range settings {
-		if n.Settings[name] = value; value == "" {
-			delete(n.Settings, name)
-		}
-	}
+	delete(n.Settings, bt.KeepCompressed)
 	n.Restart(c)
 }
 
-// gain runs the command that `cluster upgrade` prints, after which all topics but some keep the producer's codec.
+// gain runs the command of the upgrade guide, after which all topics but some keep the producer's codec.
 func (c codecCluster) gain(but ...string) {
 	c.Helper()
 	c.cli(0, "config set brokers compression.type=producer")
@@ -118,7 +109,7 @@ func (c codecCluster) gain(but ...string) {
 	c.check("with the gain")
 }
 
-func TestN62RollingUpgradeFromEachModeKeepsTheCodecs(t *testing.T) {
+func TestN62OlderClusterOfEachModeKeepsTheCodecs(t *testing.T) {
 	f := func(mode string, plain, excluded int16) {
 		t.Run(mode, func(t *testing.T) {
 			settings := []string{"compression.type=producer"} // as in a file that spells out Kafka's defaults
@@ -127,8 +118,6 @@ func TestN62RollingUpgradeFromEachModeKeepsTheCodecs(t *testing.T) {
 			}
 			c := newCodecCluster(t, 3, settings...)
 			c.Start(t)
-			c.cli(0, "topic create orders -p 3 -r 3")
-			verify := c.load("orders")
 
 			c.add("plain", c.Node(1), plain)
 			c.add("table", c.Node(2), excluded, "cleanup.policy=compact")
@@ -138,28 +127,17 @@ func TestN62RollingUpgradeFromEachModeKeepsTheCodecs(t *testing.T) {
 			c.add("spelled", c.Node(3), excluded, "compression.type=producer", "cleanup.policy=compact")
 			c.add("kept", c.Node(1), bt.LZ4, bt.KeepCompressed+"=true")
 			c.add("declined", c.Node(2), bt.None, bt.KeepCompressed+"=false")
-			c.check("the last release")
+			c.check("the older release")
 
-			for _, n := range c.Nodes {
-				c.restart(n, nil)
-				c.add(fmt.Sprint("meanwhile", n.ID), n, plain)
-				c.check(fmt.Sprint("node ", n.ID, " is upgraded"))
-			}
-
-			texts := []string{"raised the feature level", "compression.type=producer on each: declined", "millrace.compress.after.ms=-1"}
-			if excluded == bt.None {
-				texts = append(texts, "codecs: spelled", "millrace config set brokers compression.type=producer")
-			}
-			c.cli(0, "cluster upgrade", texts...)
+			c.restartAs("", c.Nodes...)
 			c.check("the level is raised")
 
-			c.restart(c.Node(1), map[string]string{bt.KeepCompressed: ""})
+			c.forget(c.Node(1))
 			c.add("later", c.Node(1), plain)
 			c.add("latertable", c.Node(1), excluded, "cleanup.policy=compact")
 			c.check("node 1 has lost the setting")
 
 			c.gain("named", "declined")
-			verify()
 		})
 	}
 	f("false", bt.None, bt.None)
@@ -167,39 +145,43 @@ func TestN62RollingUpgradeFromEachModeKeepsTheCodecs(t *testing.T) {
 	f("true", bt.LZ4, bt.LZ4)
 }
 
-func TestN62RollingUpgradeFromDifferingFilesKeepsTheCodecs(t *testing.T) {
+func TestN62OlderClusterWithDifferingFilesKeepsTheCodecs(t *testing.T) {
 	c := newCodecCluster(t, 3)
 	c.Node(1).Settings[bt.KeepCompressed] = "true"
 	c.Node(2).Settings[bt.KeepCompressed] = "true"
 	c.Start(t)
 	c.add("first", c.Node(1), bt.LZ4)
 	c.add("third", c.Node(3), bt.None)
-	c.check("the last release")
+	c.check("the older release")
 	for _, n := range c.Nodes {
-		c.restart(n, nil)
+		n.End()
+		n.Binary = ""
 	}
 
 	// Without node 3, the others would give it their default.
-	c.Node(3).Stop(t)
-	c.cli(1, "cluster upgrade", "broker 3 does not tell")
-	c.Node(3).Restart(t)
-	c.check("all nodes are upgraded")
-
-	c.cli(0, "cluster upgrade", "raised the feature level")
+	c.Node(1).Spawn(t)
+	c.Node(2).Spawn(t)
+	bt.Eventually(t, "the log names the wait", func() bool {
+		return strings.Contains(c.Node(1).Log(), "every node has told its "+bt.KeepCompressed)
+	})
+	c.Node(3).Spawn(t)
+	for _, n := range c.Nodes {
+		n.AwaitReady(t)
+	}
 	c.check("the level is raised")
 	c.gain()
 }
 
-func TestN62LastReleaseAloneKeepsTheCodecs(t *testing.T) {
+func TestN62OlderBrokerAloneKeepsTheCodecs(t *testing.T) {
 	c := newCodecCluster(t, 1, bt.KeepCompressed+"=auto")
 	n := c.Node(1)
 	n.PeerAddr, n.List = "", ""
 	n.Restart(t)
 	c.add("plain", n, bt.LZ4)
 	c.add("table", n, bt.None, "cleanup.policy=compact")
-	c.check("the last release")
+	c.check("the older release")
 
-	c.restart(n, nil)
+	c.restartAs("", n)
 	c.check("the broker is upgraded")
 
 	// The way out for a consumer without the codec also covers the batches that are kept.
@@ -209,8 +191,7 @@ func TestN62LastReleaseAloneKeepsTheCodecs(t *testing.T) {
 	c.topics["escaped"] = &codecTopic{Topic: c.topics["escaped"].Topic, codec: bt.None}
 	c.check("the way out")
 
-	c.cli(0, "cluster upgrade", "raised the feature level")
-	c.restart(n, map[string]string{bt.KeepCompressed: ""})
-	c.check("the level is raised, and the setting is gone")
+	c.forget(n)
+	c.check("the setting is gone")
 	c.gain("escaped")
 }

@@ -96,13 +96,14 @@ func TestN62OlderLevelUnderTheLastRelease(t *testing.T) {
 
 	t.Run("node by node", func(t *testing.T) {
 		o, verify := unfinished(t)
+		o.cli(0, "cluster upgrade --dry-run", floorStep)
 		o.wantRefusedBesideOlderNodes(o.Node(3))
 		o.restartAs(released, o.Node(3))
 		o.awaitOutput("cluster status --json", `"healthy": true`)
 
 		// The node misses the raise, so it starts with a stored level below the floor.
 		o.Node(3).Stop(t)
-		o.cli(0, "cluster upgrade", "raised the feature level", "min.insync.replicas", "fsync")
+		o.cli(0, "cluster upgrade", "raised the feature level", "compression.type", "millrace.compress.after.ms=-1")
 		o.restartAs("", o.Node(3))
 		o.awaitOutput("cluster status --json", `"healthy": true`)
 		verify()

@@ -67,7 +67,6 @@ func TestPackedAppendsFollowThoseOfTheFirstRelease(t *testing.T) {
 	}
 	c := bt.Dial(t, b.Addr)
 	topic := namedTopic(c, "sequenced")
-	commandPrints(t, "cluster upgrade --timeout 60s --broker "+b.Addr, "compression.type=producer")
 	commandPrints(t, "config set brokers compression.type=producer --timeout 60s --broker "+b.Addr)
 	bt.WantRoundTrip(t, c, topic, "after the upgrade", bt.LogBatch(bt.Zstd, 0))
 	bt.Want(t, "codecs", fetchedCodecs(c, topic), "04")

@@ -121,9 +121,7 @@ func tuneFileOptions(a *base.App, cmd *cobra.Command, path string, f *tuneFlags)
 		o.Goal = search.Goal(f.goal)
 	}
 	for _, name := range f.file.held {
-		if name = strings.TrimSpace(name); name != "keep-compressed" { // Scripts for 0.10.0 may name it, and no search changes it.
-			o.Held = append(o.Held, search.Dimension(name))
-		}
+		o.Held = append(o.Held, search.Dimension(strings.TrimSpace(name)))
 	}
 
 	if f.dataDir != "" {

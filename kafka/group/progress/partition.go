@@ -29,8 +29,7 @@ type Answer struct {
 	// The last fetch that was refused because its records had been deleted was at MissedFrom, and the log then began at MissedTo.
 	MissedFrom, MissedTo int64
 	// Limit is the highest offset that a consumer can rightly have, if that is above End.
-	Limit    int64
-	HasLimit bool // Always set, since a coordinator of 0.10.0 ignores Limit otherwise.
+	Limit int64
 	// DeletedTo is the log start that a client's request has last set, if this leader knows of one.
 	DeletedTo int64
 

@@ -12,7 +12,7 @@ image:
 # Any broker setting, such as log.retention.hours: 24. A change restarts the nodes one by one.
 settings:
   min.insync.replicas: 2
-  # Only for a release that began with 0.10.0 or earlier, until `millrace cluster upgrade` has stored it. A new one ignores it.
+  # Only for a release that began with 0.10.0 or earlier, until it is at feature level 16. A new one ignores it.
   millrace.keep.compressed: auto
 
 # Kubernetes does not let an upgrade change these.
