@@ -20,7 +20,7 @@ import (
 //   - A compressed segment has the same records in the same appends as those that it replaces. Each unpacked append is compared with its
 //     batch, and each chunk is decoded and compared, before it is written.
 //   - Unpacking changes lengths and positions. So those mean nothing outside their segment: generations and replicas share only offsets.
-//   - Nothing is unpacked before EnableUnpacking, nor unless that saves a fifth of a chunk (package unpacking).
+//   - Nothing is unpacked unless that saves a fifth of a chunk (package unpacking).
 //   - segment.bytes and compaction count arrivedBytes, which compression leaves as they are. Room and retention.bytes count diskBytes.
 //   - The plain file goes only after the chunks are durable and the index store has recorded them (swapIn).
 //   - Until then the chunks that extend a file lie at or above the plain segment's base offset, and so are not part of the log.
@@ -58,7 +58,6 @@ type compressor struct {
 	wake      chan struct{}
 	receivers chan struct{} // a semaphore for AppendChunks
 	enabled   atomic.Bool
-	unpacks   atomic.Bool  // see EnableUnpacking
 	barred    atomic.Bool  // see barEarlierReleases
 	pending   atomic.Int64 // the plain bytes of all shards that will be compressed, as of the last plan
 
@@ -76,14 +75,6 @@ func newCompressor(s *Store) *compressor {
 	c.enabled.Store(!s.opts.manualCompression)
 	c.team = worker.NewTeam(s.opts.Workers, &s.workerDir, c, c.stop)
 	return c
-}
-
-// EnableUnpacking lets compression store packed appends in their canonical form. Copies of an append may then differ in their bytes,
-// which a node of an earlier release takes for divergence.
-func (s *Store) EnableUnpacking() {
-	if trySet(&s.compressor.unpacks) {
-		signal(s.compressor.wake)
-	}
 }
 
 // barEarlierReleases precedes the first compressed segment of a run. It blocks.

@@ -120,7 +120,7 @@ func (c *compressor) swap(job *rewriteJob, done *rewrite.Output) error {
 		pays = unpacking.Pays(written, plain.diskBytes())
 	}
 	if !pays && !extends {
-		plain.refuseCompression(plain.logBytes(), job.Format.Unpack)
+		plain.refuseCompression(plain.logBytes())
 		return errCompactionStopped
 	}
 	if err := job.swapIn(done); err != nil {

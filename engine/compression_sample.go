@@ -30,31 +30,30 @@ func (p *sampler) shrinks(s *segment) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	size := s.logBytes()
-	unpack := sh.store.compressor.unpacks.Load()
 	background := backgroundIO{store: sh.store}
 	err := background.fromCache(s, func(file io.ReaderAt) error {
 		from := func(offset int64) ondisk.Extents { return s.extentsFrom(file, offset) }
 		described := sampling.Segment{Base: s.base, End: s.next.Load(), Identity: sh.identity, Compressed: s.compressed, From: from}
-		permille, failedChecks, err := p.Measure(&described, unpack)
+		permille, failedChecks, err := p.Measure(&described)
 		sh.store.NoteFailedChecks(sh.id, failedChecks)
 		s.sample.Expect(permille)
 		return err
 	})
 
 	if err == nil && !s.sample.Shrinks() {
-		s.refuseCompression(size, unpack)
+		s.refuseCompression(size)
 	}
 	return s.sample.Shrinks()
 }
 
 // doesNotShrink reports whether the segment is known not to be worth compressing.
 func (s *segment) doesNotShrink() bool {
-	return s.settled.Load() || s.sample.Refused(s.logBytes(), s.shard.store.compressor.unpacks.Load())
+	return s.settled.Load() || s.sample.Refused(s.logBytes())
 }
 
 // refuseCompression notes that the segment is not worth compressing at the given size. It blocks.
-func (s *segment) refuseCompression(size int64, unpack bool) {
-	s.sample.Refuse(size, unpack)
+func (s *segment) refuseCompression(size int64) {
+	s.sample.Refuse(size)
 	if s.compressed {
 		s.settle()
 	}

@@ -40,11 +40,6 @@ func (sh *Shard) compresses() bool {
 	return sh.store.compressor.enabled.Load() && sh.config.Load().CompressAfter >= 0
 }
 
-// unpacks reports whether the shard's packed appends go into chunks in their canonical form.
-func (sh *Shard) unpacks() bool {
-	return sh.store.compressor.unpacks.Load() && sh.config.Load().CompressAfter >= 0
-}
-
 // settle notes that unpacking would not shrink a compressed segment, so that later runs need not sample it again. It blocks.
 func (s *segment) settle() {
 	sh := s.shard
@@ -80,7 +75,6 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 	}
 
 	damage := sh.Damage()
-	unpacks := sh.store.compressor.unpacks.Load()
 	for _, s := range segments {
 		held := sh.needsCutTailOf(s)
 		lost := false
@@ -101,7 +95,7 @@ func (sh *Shard) describeForCompression(l *compressplan.Log, segments []*segment
 			Time:          s.retentionTime(),
 			Compressed:    s.compressed,
 			Compacted:     s.compacted,
-			MayUnpack:     unpacks && s.compressed && !s.settled.Load(),
+			MayUnpack:     s.compressed && !s.settled.Load(),
 			Complete:      s.complete.Load(),
 			Fixed:         lost || s.markedAsGap() || (!s.compressed && s.doesNotShrink()),
 			Held:          held,

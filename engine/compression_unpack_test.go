@@ -13,6 +13,7 @@ import (
 	"millrace/engine/chunkformat"
 	"millrace/engine/model"
 	"millrace/engine/patch"
+	"millrace/engine/rewrite/worker"
 )
 
 // fillPacked appends and commits so many packed appends of records that shrink further when they are unpacked.
@@ -54,21 +55,44 @@ func (r *testReplica) wantPacked(want int) {
 }
 
 // fullSizeLeader returns a leader with chunks of the usual size.
-func fullSizeLeader(t *testing.T, settings ShardConfig, keepsPacked bool) *testReplica {
-	r := &testReplica{t: t, disk: disktest.New(1), settings: settings, chunkBytes: chunkformat.ChunkBytes, keepsPacked: keepsPacked}
+func fullSizeLeader(t *testing.T, settings ShardConfig) *testReplica {
+	r := &testReplica{t: t, disk: disktest.New(1), settings: settings, chunkBytes: chunkformat.ChunkBytes}
 	r.open()
 	r.Lead(0, Unreplicated)
 	return r
 }
 
-func (r *testReplica) raiseLevel() {
-	r.keepsPacked = false
-	r.s.EnableUnpacking()
+// compressAsLevel15 seals the only segment and compresses it without unpacking, as feature level 15 has done.
+func (r *testReplica) compressAsLevel15() {
+	roll(r.Shard)
+	r.must(r.s.Close()) // A checkpoint must lie behind the segment.
+	r.open()
+	r.SetReplicatedEnd(r.State().LogEnd)
+
+	job := r.newRewrite(r.list.Load().segments[:1], r.truncations.Load())
+	job.Format.Compress = true
+	job.Format.Unpack = false
+	c := newCompressor(r.s.Store)
+	c.enabled.Store(true)
+	defer c.team.StopWorkers()
+
+	var err error
+	c.team.Start(r.id, 0 /* inputBytes */, func(w *worker.Worker) error {
+		_, err = w.Run(&job.Job, func(report *worker.Report) error {
+			if report.Output == nil {
+				return nil
+			}
+			return job.swapIn(report.Output)
+		})
+		return err
+	})
+	c.team.Finish()
+	r.must(err)
 }
 
 func TestPackedAppendsAreUnpackedAtRest(t *testing.T) {
 	for codec := model.CodecGzip; codec <= model.CodecMax; codec++ {
-		r := fullSizeLeader(t, ShardConfig{}, false /* keepsPacked */)
+		r := fullSizeLeader(t, ShardConfig{})
 		r.fillPacked(codec, 60, 20)
 		want, arrived := r.canonical(r.stored()), r.Reader().DiskBytes()
 		r.compress()
@@ -84,13 +108,13 @@ func TestPackedAppendsAreUnpackedAtRest(t *testing.T) {
 }
 
 func TestWhatUnpackingDoesNotShrinkStaysPacked(t *testing.T) {
-	r := fullSizeLeader(t, ShardConfig{}, false /* keepsPacked */)
+	r := fullSizeLeader(t, ShardConfig{})
 	r.fillRandom(40)
 	r.compress()
 	r.wantShape("p0-39")
 
 	// Behind a segment that has shrunk no sample is taken, and each chunk decides for itself.
-	r = fullSizeLeader(t, ShardConfig{}, false /* keepsPacked */)
+	r = fullSizeLeader(t, ShardConfig{})
 	r.fillPacked(model.CodecLZ4, 60, 20)
 	r.compress()
 	r.fillRandom(40)
@@ -108,7 +132,7 @@ func TestWhatUnpackingDoesNotShrinkStaysPacked(t *testing.T) {
 	r.wantShape("c0-1239 p1240-1279")
 
 	// A file of its own that has not shrunk is discarded.
-	r = fullSizeLeader(t, ShardConfig{SegmentAge: time.Minute}, false /* keepsPacked */)
+	r = fullSizeLeader(t, ShardConfig{SegmentAge: time.Minute})
 	r.fillPacked(model.CodecLZ4, 60, 20)
 	r.compress()
 	r.late.Add(int64(time.Hour))
@@ -117,36 +141,28 @@ func TestWhatUnpackingDoesNotShrinkStaysPacked(t *testing.T) {
 	r.wantShape("c0-1199 p1200-1239")
 }
 
-func TestWhatAnEarlierLevelHasLeftIsUnpackedAfterTheRaise(t *testing.T) {
-	f := func(shapeBefore string, appends, records int) {
-		t.Helper()
-		r := fullSizeLeader(t, ShardConfig{}, true /* keepsPacked */)
-		r.fillPacked(model.CodecLZ4, appends, records)
-		roll(r.Shard)
-		r.compress()
-		r.wantShape(shapeBefore)
-		r.wantPacked(appends)
-		want, before := r.stored(), r.Reader().DiskBytes()
+func TestChunksOfAnEarlierLevelAreUnpacked(t *testing.T) {
+	r := fullSizeLeader(t, ShardConfig{})
+	r.fillPacked(model.CodecLZ4, 400, 2)
+	r.compressAsLevel15()
+	r.wantShape("c0-799")
+	r.wantPacked(400)
+	want, before := r.stored(), r.Reader().DiskBytes()
 
-		r.raiseLevel()
-		r.compress()
-		r.wantShape("c" + shapeBefore[1:])
-		r.wantPacked(0)
-		r.wantStored(want)
-		if after := r.Reader().DiskBytes(); 2*after > before {
-			t.Fatalf("%s has gone from %d to %d bytes", shapeBefore, before, after)
-		}
+	r.compress()
+	r.wantShape("c0-799")
+	r.wantPacked(0)
+	r.wantStored(want)
+	if after := r.Reader().DiskBytes(); 2*after > before {
+		t.Fatalf("the log has gone from %d to %d bytes", before, after)
 	}
-	f("p0-3999", 20, 200) // It was found not to shrink.
-	f("c0-799", 400, 2)   // Its headers have shrunk.
 }
 
 func TestCompressedSegmentIsSampledOnce(t *testing.T) {
-	r := fullSizeLeader(t, ShardConfig{}, true /* keepsPacked */)
+	r := fullSizeLeader(t, ShardConfig{})
 	r.fill(400)
-	r.compress()
+	r.compressAsLevel15()
 	path := r.list.Load().segments[0].path
-	r.raiseLevel()
 	r.compress()
 
 	r.must(r.s.Close())
@@ -159,14 +175,12 @@ func TestCompressedSegmentIsSampledOnce(t *testing.T) {
 
 func TestCrashAtAnyStepOfUnpackingChunksLeavesOneWholeCopy(t *testing.T) {
 	for step, finished := int64(0), false; !finished; step++ {
-		r := fullSizeLeader(t, ShardConfig{FlushMessages: 1}, true /* keepsPacked */)
+		r := fullSizeLeader(t, ShardConfig{FlushMessages: 1})
 		r.fillPacked(model.CodecLZ4, 60, 2)
-		roll(r.Shard)
-		r.compress()
+		r.compressAsLevel15()
 		r.wantShape("c0-119")
 		want := r.stored()
 
-		r.raiseLevel()
 		r.disk.CutAfter(step)
 		r.compress()
 		finished = !r.disk.IsCut()
@@ -181,7 +195,7 @@ func TestCrashAtAnyStepOfUnpackingChunksLeavesOneWholeCopy(t *testing.T) {
 
 func TestQuietTopicOfSmallBatchesIsAsSmallAsIfTheyHadArrivedDecoded(t *testing.T) {
 	atRest := func(codec model.Codec) int64 {
-		r := fullSizeLeader(t, ShardConfig{CompressAfter: 5 * time.Minute}, false /* keepsPacked */)
+		r := fullSizeLeader(t, ShardConfig{CompressAfter: 5 * time.Minute})
 		for range 8 {
 			r.fillPacked(codec, 15, 40) // These fill a sixteenth of a chunk only once they are unpacked.
 			r.late.Add(int64(time.Hour))
@@ -197,7 +211,7 @@ func TestQuietTopicOfSmallBatchesIsAsSmallAsIfTheyHadArrivedDecoded(t *testing.T
 
 func TestUnpackingMovesNoLimitOfASegment(t *testing.T) {
 	const segmentBytes = 100_000
-	r := fullSizeLeader(t, ShardConfig{CleanupCompact: true, SegmentBytes: segmentBytes}, false /* keepsPacked */)
+	r := fullSizeLeader(t, ShardConfig{CleanupCompact: true, SegmentBytes: segmentBytes})
 	follower := newReplica(t, 2, r.settings)
 	compacts := func(r *testReplica) bool {
 		defer r.pauseCompression()()
@@ -233,7 +247,7 @@ func TestUnpackingMovesNoLimitOfASegment(t *testing.T) {
 }
 
 func TestCompactionOfBothFormsUnpacks(t *testing.T) {
-	r := fullSizeLeader(t, ShardConfig{CleanupCompact: true}, false /* keepsPacked */)
+	r := fullSizeLeader(t, ShardConfig{CleanupCompact: true})
 	r.fillPacked(model.CodecLZ4, 60, 20)
 	r.compress()
 	r.fillPacked(model.CodecLZ4, 60, 20)

@@ -60,8 +60,7 @@ type testReplica struct {
 	settings ShardConfig
 	boots    int
 
-	chunkBytes  int  // 0 for testChunkBytes
-	keepsPacked bool // the cluster's level does not allow unpacking yet
+	chunkBytes int // 0 for testChunkBytes
 }
 
 func newReplica(t *testing.T, seed uint64, settings ShardConfig) *testReplica {
@@ -83,9 +82,6 @@ func (r *testReplica) open() {
 	o.ChunkBytes = cmp.Or(r.chunkBytes, testChunkBytes)
 	o.Now = func() time.Time { return time.UnixMilli(1e6).Add(time.Duration(r.late.Load())) }
 	r.s = openTest(r.t, o)
-	if !r.keepsPacked {
-		r.s.EnableUnpacking()
-	}
 	r.ensure()
 }
 

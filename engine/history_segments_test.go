@@ -17,10 +17,6 @@ func (h *history) changeSegments(i int) {
 	switch p := h.random.IntN(100); {
 	case p < 10:
 		roll(h.shard(i))
-	case p < 13:
-		h.note("unpacking is enabled")
-		h.unpacks = true
-		h.store.EnableUnpacking()
 	case p < 42:
 		h.start(h.compression(), h.disturb)
 	case p < 51:
@@ -162,9 +158,6 @@ func (h *history) openBeside(dir string, disk *disktest.Disk) (*Store, error) {
 	s, err := Open(context.Background(), o)
 	if err != nil && !disk.IsCut() {
 		h.t.Errorf("open %s: %v", dir, err)
-	}
-	if err == nil && h.unpacks {
-		s.EnableUnpacking()
 	}
 	return s, err
 }

@@ -97,7 +97,6 @@ type history struct {
 	log    []string
 	seen   *historyCounts
 
-	unpacks  bool // the cluster's level allows that
 	leases   []heldLease
 	running  string      // the segmentJob that waits while steps are taken
 	waiting  *waitingJob // that job, if it has not ended and may end within another
@@ -150,7 +149,7 @@ func TestHistory(t *testing.T) {
 
 func runHistory(t *testing.T, seed uint64, seen *historyCounts) int64 {
 	h := &history{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 7)), disk: disktest.New(seed),
-		clock: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), seen: seen, unpacks: seed%4 > 0}
+		clock: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), seen: seen}
 	defer func() {
 		if t.Failed() {
 			t.Logf("repeat: make test PKG=./engine RUN=TestHistory ARGS='-history.seed=%d -history.steps=%d'", seed, *historySteps)
@@ -221,9 +220,6 @@ func (h *history) open() {
 		h.t.Fatalf("open: %v", err)
 	}
 	h.store = &testStore{Store: s, t: h.t, dir: o.Dir, fs: o.FS, sink: sink, opts: o}
-	if h.unpacks {
-		s.EnableUnpacking()
-	}
 	if !s.Clean() {
 		h.epoch++
 	}

@@ -133,12 +133,7 @@ func (s *segment) arrivedBytes() int64 {
 func (s *segment) unpacked() bool { return s.grownBytes > 0 }
 
 // unpackedBytes estimates what logBytes will be once the segment is compressed.
-func (s *segment) unpackedBytes() int64 {
-	if s.shard.store.compressor.unpacks.Load() {
-		return s.logBytes() + s.willGrow.Load()
-	}
-	return s.logBytes()
-}
+func (s *segment) unpackedBytes() int64 { return s.logBytes() + s.willGrow.Load() }
 
 // diskBytes returns the space that the published part takes.
 func (s *segment) diskBytes() int64 {

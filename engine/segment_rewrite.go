@@ -32,7 +32,7 @@ func (sh *Shard) newRewrite(segments []*segment, truncations int64) *rewriteJob 
 	j.Job = rewrite.Job{
 		Shard:       sh.id,
 		Dir:         sh.dir,
-		Format:      rewrite.Format{ChunkBytes: sh.store.opts.ChunkBytes, Unpack: sh.unpacks()},
+		Format:      rewrite.Format{ChunkBytes: sh.store.opts.ChunkBytes, Unpack: sh.config.Load().CompressAfter >= 0},
 		WindowBytes: 2 * sh.store.io.Piece(),
 		Unfinished:  unfinishedSuffix(),
 	}

@@ -41,12 +41,6 @@ func newReconciler(n *Node) *reconciler {
 }
 
 func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
-	if d.Image.Level >= cluster.LevelUnpack { // It comes before the configs, so that no segment is judged without it.
-		for _, store := range r.node.Dirs.Stores() {
-			store.EnableUnpacking()
-		}
-	}
-
 	changes := d.Topics
 	if d.BrokerConfigs { // Broker configs hold the defaults of every topic.
 		changes = slices.Concat(changes, everyTopic(d.Image).Topics)

@@ -78,8 +78,8 @@ type SegmentMeta struct {
 	Unpacking
 }
 
-// Unpacking is what a compressed segment knows of its packed appends. It is stored under a key of its own, since release 0.10.0 reads the
-// index store before it learns that it must not start. It is only a hint, and is lost with the index store.
+// Unpacking is what a compressed segment knows of its packed appends. It is stored under a key of its own. It is only a hint, and is lost
+// with the index store.
 type Unpacking struct {
 	GrownBytes int64 // about how much of SegmentMeta.Bytes is due to unpacking
 	Settled    bool  // no packed appends are left whose unpacking would pay

@@ -31,15 +31,15 @@ type Segment struct {
 type Sampler struct{ encoder *unpacking.Encoder }
 
 // Measure returns the Permille to which samples of a plain segment shrink, or those of a compressed one by unpacking. Damage makes no
-// sample. unpack says whether the packed appends of a plain segment may be unpacked. failedChecks is that of chunkformat.Encoder.
-func (p *Sampler) Measure(s *Segment, unpack bool) (permille int64, failedChecks int, err error) {
+// sample. failedChecks is that of chunkformat.Encoder.
+func (p *Sampler) Measure(s *Segment) (permille int64, failedChecks int, err error) {
 	if p.encoder == nil {
 		p.encoder = new(unpacking.Encoder)
 	}
 	if s.Compressed {
 		permille, err = p.ofCompressed(s)
 	} else {
-		permille, err = p.ofPlain(s, unpack)
+		permille, err = p.ofPlain(s)
 	}
 	return permille, p.encoder.FailedChecks(), err
 }
@@ -53,17 +53,17 @@ func Permille(after, before int64) int64 {
 }
 
 // ofPlain returns the result of Measure for the start of a plain segment, or else for its middle.
-func (p *Sampler) ofPlain(s *Segment, unpack bool) (int64, error) {
+func (p *Sampler) ofPlain(s *Segment) (int64, error) {
 	for _, offset := range [...]int64{s.Base, (s.Base + s.End) / 2} {
 		for _, bytes := range [...]int64{sampleBytes, chunkformat.ChunkBytes} {
-			taken, err := s.takeSample(offset, bytes, unpack)
+			taken, err := s.takeSample(offset, bytes)
 			if err != nil {
 				return 0, err
 			}
 			if len(taken.appends) == 0 {
 				break
 			}
-			if permille := Permille(p.storedBytes(s, taken, unpack), int64(len(taken.appends))); permille > 0 {
+			if permille := Permille(p.storedBytes(s, taken, true /* unpack */), int64(len(taken.appends))); permille > 0 {
 				return permille, nil
 			}
 			if !taken.unpacks {
@@ -79,7 +79,7 @@ func (p *Sampler) ofCompressed(s *Segment) (int64, error) {
 	var samples []sample
 	for i := range int64(compressedSamples) {
 		offset := s.Base + (s.End-s.Base)*(2*i+1)/(2*compressedSamples)
-		taken, err := s.takeSample(offset, chunkformat.ChunkBytes, true /* unpack */)
+		taken, err := s.takeSample(offset, chunkformat.ChunkBytes)
 		if err != nil {
 			return 0, err
 		}
@@ -118,7 +118,7 @@ type sample struct {
 
 // takeSample returns a sample from about offset on, which ends once it takes so many bytes in a chunk. It is empty if an append there is
 // too large to be compressed.
-func (s *Segment) takeSample(offset, bytes int64, unpack bool) (taken sample, err error) {
+func (s *Segment) takeSample(offset, bytes int64) (taken sample, err error) {
 	var counted, inChunk int64
 	for scan := s.From(offset); scan.More() && counted < sampleBytes && inChunk < bytes; {
 		e, stored, err := scan.Step()
@@ -126,7 +126,7 @@ func (s *Segment) takeSample(offset, bytes int64, unpack bool) (taken sample, er
 			return taken, err
 		}
 
-		unpacks := unpack && unpacking.Unpacks(&e.Header)
+		unpacks := unpacking.Unpacks(&e.Header)
 		size := int64(len(stored))
 		if unpacks {
 			size = unpacking.Bytes(&e.Header)

@@ -10,10 +10,7 @@ type Verdict struct {
 	shrinks  atomic.Bool
 	permille atomic.Int32 // to which it is expected to shrink, if it does
 	overruns atomic.Int32 // jobs that have run out of room since
-
-	// refused is the segment's size when its samples did not shrink, or 0. What was found without unpacking says nothing once that is
-	// enabled.
-	refused, refusedUnpacked atomic.Int64
+	refused  atomic.Int64 // the segment's size when its samples did not shrink, or 0
 }
 
 // Shrinks reports whether the segment is expected to shrink.
@@ -37,19 +34,12 @@ func (v *Verdict) NeededBytes(diskBytes int64) int64 {
 func (v *Verdict) Overran() { v.overruns.Store(min(v.overruns.Load()+1, overrunsMax)) }
 
 // Refuse notes that the segment is not worth compressing at the given size.
-func (v *Verdict) Refuse(logBytes int64, unpack bool) {
+func (v *Verdict) Refuse(logBytes int64) {
 	v.shrinks.Store(false)
-	v.refusal(unpack).Store(logBytes)
+	v.refused.Store(logBytes)
 }
 
 // Refused reports whether a refusal holds for the segment's present size. One that has doubled since gets another chance.
-func (v *Verdict) Refused(logBytes int64, unpack bool) bool {
-	return logBytes < 2*v.refusal(unpack).Load()
-}
-
-func (v *Verdict) refusal(unpack bool) *atomic.Int64 {
-	if unpack {
-		return &v.refusedUnpacked
-	}
-	return &v.refused
+func (v *Verdict) Refused(logBytes int64) bool {
+	return logBytes < 2*v.refused.Load()
 }

@@ -24,17 +24,17 @@ func TestEachOverrunDoublesTheEstimateUpToTheWholeSize(t *testing.T) {
 	}
 }
 
-func TestRefusalEndsWhenTheSegmentDoublesOrUnpackingBegins(t *testing.T) {
+func TestRefusalEndsWhenTheSegmentDoubles(t *testing.T) {
 	var v Verdict
-	if v.Expect(0); v.Shrinks() || v.Refused(100, false) {
+	if v.Expect(0); v.Shrinks() || v.Refused(100) {
 		t.Fatal("there is a verdict without a sample")
 	}
 	v.Expect(500)
-	v.Refuse(100, false)
-	if v.Shrinks() || !v.Refused(199, false) {
+	v.Refuse(100)
+	if v.Shrinks() || !v.Refused(199) {
 		t.Error("the refusal does not hold")
 	}
-	if v.Refused(200, false) || v.Refused(100, true) {
+	if v.Refused(200) {
 		t.Error("the refusal holds for too long")
 	}
 }
