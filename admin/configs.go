@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/internal/units"
+	"millrace/kafka/adminapi"
 	"millrace/meta/cluster"
 )
 
@@ -24,9 +25,10 @@ const configsTimeout = 3 * time.Second
 // configRow is an effective config of a topic or a broker.
 type configRow struct {
 	Name          string  `json:"name"`
-	Value         *string `json:"value"`   // nil if there is none, or if it is sensitive.
-	Source        string  `json:"source"`  // As Kafka's tools name it.
-	Setting       string  `json:"setting"` // The name of the setting that supplies the value.
+	Value         *string `json:"value"`            // nil if there is none, or if it is sensitive.
+	Source        string  `json:"source"`           // As Kafka's tools name it.
+	Setting       string  `json:"setting"`          // The name of the setting that supplies the value.
+	Origin        string  `json:"origin,omitempty"` // Of compression.type, which two settings can decide together.
 	Sensitive     bool    `json:"sensitive"`
 	ReadOnly      bool    `json:"read_only"` // Only a restart can change it.
 	Documentation *string `json:"documentation"`
@@ -98,7 +100,7 @@ func (v *view) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType
 	rows := []configRow{}
 	for _, c := range resource.Configs {
 		row := configRow{
-			Name: c.Name, Value: c.Value, Source: c.Source.String(), Setting: c.Name,
+			Name: c.Name, Value: c.Value, Source: c.Source.String(), Setting: c.Name, Origin: adminapi.CompressionOrigin(&c),
 			Sensitive: c.IsSensitive, ReadOnly: c.ReadOnly, Documentation: c.Documentation,
 		}
 		if len(c.ConfigSynonyms) > 0 {

@@ -6,7 +6,7 @@ import { explainer, fromUnits, inUnits, inWords, unitExample } from "./units.js"
 
 /**
  * @typedef {{name: string, value: ?string, source: string, setting: string, sensitive: boolean, read_only: boolean,
- *   documentation: ?string, fallback?: string}} Config
+ *   documentation: ?string, fallback?: string, origin?: string}} Config
  * @typedef {import("./cluster.js").Column<Config>} Column
  * @typedef {import("./topic.js").Kit} Kit
  */
@@ -29,7 +29,8 @@ const isDefault = (c) => c.source === "DEFAULT_CONFIG";
 const isOwn = (c) => c.source === "DYNAMIC_TOPIC_CONFIG";
 
 /** @type {(c: Config) => string} */
-const sourceText = (c) => (sources[c.source] ?? c.source) + (isDefault(c) || c.setting === c.name ? "" : ": " + c.setting);
+const sourceText = (c) => c.setting !== c.name && c.origin ? c.origin :
+  (sources[c.source] ?? c.source) + (isDefault(c) || c.setting === c.name ? "" : ": " + c.setting);
 
 /** @type {(kit: Kit, c: Config) => string} */
 function valueText(kit, c) {

@@ -1,20 +1,22 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"text/tabwriter"
 
 	"millrace/cmd/cli/base"
+	"millrace/cmd/offline"
 	"millrace/internal/escape"
 	"millrace/meta/config"
 )
 
 // printConfig lists every setting of the broker.
-func printConfig(a *base.App, loaded *config.Broker, asJSON bool) error {
+func printConfig(ctx context.Context, a *base.App, loaded *config.Broker, asJSON bool) error {
 	for _, n := range loaded.Notices {
 		escape.Fprintf(a.Err, "warning: %s\n", n.String())
 	}
-	rows := loaded.Rows()
+	rows := loaded.Rows(offline.StoredSettings(ctx, loaded))
 	if !asJSON {
 		return a.Table(func(w *tabwriter.Writer) {
 			fmt.Fprintln(w, "SETTING\tVALUE\tDEFAULT\tSOURCE\tEFFECT\tMEANING")

@@ -65,7 +65,7 @@ retention.ms, are set in the same places; topic create --config overrides them f
 				return base.Usagef("settings:%s", listed(err))
 			}
 			if print {
-				return printConfig(a, loaded, asJSON)
+				return printConfig(cmd.Context(), a, loaded, asJSON)
 			}
 			if asJSON {
 				return base.Usagef("--json requires --print-config")

@@ -27,6 +27,7 @@ type topicDescription struct {
 	ID                string                 `json:"id"`
 	ReplicationFactor int                    `json:"replication_factor"`
 	Configs           []configDescription    `json:"configs"`
+	Compression       *topicCompression      `json:"compression,omitempty"`
 	Inherited         map[string]string      `json:"inherited,omitempty"` // from the source of a mirror, by stored name
 	Partitions        []partitionDescription `json:"partitions"`
 	Tier              *node.TierFigures      `json:"tier,omitempty"`
@@ -41,6 +42,12 @@ type configDescription struct {
 	Name   string  `json:"name"`
 	Value  *string `json:"value"`
 	Source string  `json:"source"`
+}
+
+// topicCompression is the compression.type in force, unless that is the plain default.
+type topicCompression struct {
+	Value  string `json:"value"`
+	Origin string `json:"origin"`
 }
 
 type partitionDescription struct {
@@ -171,6 +178,7 @@ func describeTopics(ctx context.Context, adm *remote.Session, names []string, al
 					t.Configs = append(t.Configs, configDescription{c.Key, c.Value, c.Source.String()})
 				}
 			}
+			t.Compression = compressionOf(rc.Configs)
 			t.Inherited = inheritedValues(rc.Configs)
 		}
 		list = append(list, t)
@@ -191,11 +199,26 @@ func keepTroubled(ctx context.Context, adm *remote.Session, list []topicDescript
 	return slices.DeleteFunc(list, func(t topicDescription) bool { return len(t.Partitions) == 0 }), err
 }
 
+func compressionOf(configs []kadm.Config) *topicCompression {
+	for _, c := range configs {
+		described := kmsg.DescribeConfigsResponseResourceConfig{Name: c.Key}
+		for _, s := range c.Synonyms {
+			described.ConfigSynonyms = append(described.ConfigSynonyms,
+				kmsg.DescribeConfigsResponseResourceConfigConfigSynonym{Name: s.Key, Value: s.Value, Source: s.Source})
+		}
+		if origin := adminapi.CompressionOrigin(&described); origin != "" {
+			return &topicCompression{Value: c.MaybeValue(), Origin: origin}
+		}
+	}
+	return nil
+}
+
+// inheritedValues leaves out the default that an upgrade has stored for all brokers under such a name.
 func inheritedValues(configs []kadm.Config) map[string]string {
 	values := map[string]string{}
 	for _, c := range configs {
 		for _, synonym := range c.Synonyms {
-			if config.IsInherited(synonym.Key) {
+			if config.IsInherited(synonym.Key) && synonym.Source != kmsg.ConfigSourceDynamicDefaultBrokerConfig {
 				values[synonym.Key] = base.Deref(synonym.Value)
 			}
 		}
@@ -224,6 +247,11 @@ func printTopic(a *base.App, t *topicDescription, separate bool) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.Inherited)) {
 		if _, err := escape.Fprintf(a.Out, "  %s=%s\n", name, t.Inherited[name]); err != nil {
+			return err
+		}
+	}
+	if c := t.Compression; c != nil {
+		if _, err := escape.Fprintf(a.Out, "  compression: %s, from %s\n", c.Value, c.Origin); err != nil {
 			return err
 		}
 	}

@@ -7,7 +7,9 @@ import (
 	"millrace/diskio"
 	"millrace/meta"
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 	"millrace/node/datadir"
+	"millrace/node/membership"
 )
 
 // IsNew reports whether no broker has ever finished starting on this cluster state. Such a state may already have a feature
@@ -56,4 +58,17 @@ func StoredImage(ctx context.Context, dataDirs []string) (image *cluster.Image) 
 		image = storedImage(ctx, dataDirs[i])
 	}
 	return image
+}
+
+// StoredSettings returns the settings that are in force for a broker on its data directories, or nil if no cluster state can be read.
+func StoredSettings(ctx context.Context, static *config.Broker) *config.Resolver {
+	image := StoredImage(ctx, static.DataDirs)
+	if image == nil {
+		return nil
+	}
+	id, recorded := membership.RecordedNodeID(static.DataDirs)
+	if !recorded {
+		id = static.NodeID
+	}
+	return image.Settings(static, id)
 }

@@ -24,7 +24,7 @@ func TestValuesThatKafkaStartsWith(t *testing.T) {
 			return
 		}
 		name, value, _ := strings.Cut(inForce, "=")
-		for _, row := range b.Rows() {
+		for _, row := range b.Rows(nil) {
 			if row.Name == name && row.Value != value {
 				t.Errorf("%s: %s is %q, want %q", lines, name, row.Value, value)
 			}

@@ -15,7 +15,7 @@ func TestLoad(t *testing.T) {
 		b.Topic.RetentionAge.Milliseconds() != 60000 || len(b.Listeners) != 1 || b.Listeners[0].Port != 1234 {
 		t.Errorf("%+v", b)
 	}
-	for _, row := range b.Rows() {
+	for _, row := range b.Rows(nil) {
 		if row.Name == "log.retention.ms" && row.Source != "environment MILLRACE_LOG_RETENTION_MS" {
 			t.Errorf("%+v", row)
 		}

@@ -225,3 +225,22 @@ func configType(t config.Type) kmsg.ConfigType {
 		return 0 // unknown
 	}
 }
+
+// CompressionOrigin is config.CompressionOrigin for a client. It returns "" for any other config.
+func CompressionOrigin(c *kmsg.DescribeConfigsResponseResourceConfig) string {
+	if c.Name != config.CompressionType {
+		return ""
+	}
+	sources := map[kmsg.ConfigSource]config.Source{}
+	for s := config.SourceTopic; s <= config.SourceDefault; s++ {
+		sources[configSource(s)] = s
+	}
+
+	var synonyms []config.SynonymValue
+	for _, s := range c.ConfigSynonyms {
+		if s.Value != nil {
+			synonyms = append(synonyms, config.SynonymValue{Name: s.Name, Value: *s.Value, Source: sources[s.Source]})
+		}
+	}
+	return config.CompressionOrigin(synonyms)
+}

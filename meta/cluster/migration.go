@@ -6,8 +6,15 @@ import (
 	"millrace/meta/config"
 )
 
-// Settings returns the effective settings of a broker with these static ones. The level must be at least LevelFloor.
+// Settings returns the effective settings of a broker with these static ones. For stored state below LevelFloor, they are those that
+// its start would bring about.
 func (i *Image) Settings(static *config.Broker, nodeID int32) *config.Resolver {
+	if i.ClusterID != "" && i.Level < LevelFloor {
+		t := newTransaction(i)
+		i.recordKeepDefault(static.StaticKeep()).apply(t)
+		t.raiseLevel(LevelFloor)
+		i = &t.next
+	}
 	return config.NewResolver(static, i.BrokerConfigs(AllBrokers).Configs, i.BrokerConfigs(nodeID).Configs)
 }
 

@@ -294,7 +294,7 @@ func TestDescribeBroker(t *testing.T) {
 	if all := r.DescribeBroker(false); len(all) != 1 || all[0].Name != "message.max.bytes" {
 		t.Errorf("all brokers: %+v", all)
 	}
-	rows := b.Rows()
+	rows := b.Rows(nil)
 	for _, row := range rows {
 		if row.Name == "num.partitions" &&
 			(row.Value != "4" || row.Default != "1" || row.Source != "--set" || strings.Count(row.Doc, ". ") > 0) {
@@ -332,7 +332,7 @@ func FuzzParseBroker(f *testing.F) {
 			t.Fatal("neither or both")
 		}
 		if err == nil {
-			b.Rows()
+			b.Rows(nil)
 		}
 		_ = CheckTopicConfigs(map[string]string{name: value})
 	})

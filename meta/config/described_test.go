@@ -204,7 +204,7 @@ func TestPrintedConfigOfAClusterHasNoValueThatWouldWeakenIt(t *testing.T) {
 	f := func(settings map[string]string, want string) {
 		t.Helper()
 		got := ""
-		for _, row := range mustBroker(t, settings).Rows() {
+		for _, row := range mustBroker(t, settings).Rows(nil) {
 			if row.Name == "default.replication.factor" || row.Name == MinInsyncReplicas {
 				got += "[" + row.Value + "]"
 			}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -19,8 +20,9 @@ type Row struct {
 	Doc     string // one sentence
 }
 
-// Rows returns every setting of the broker, sorted by name. Sensitive values are hidden.
-func (b *Broker) Rows() []Row {
+// Rows returns every setting of the broker, sorted by name. Sensitive values are hidden. stored has the dynamic configs of its
+// installation, or is nil if there is none. It counts only for compression.type, whose meaning depends on the installation's age.
+func (b *Broker) Rows(stored *Resolver) []Row {
 	var rows []Row
 	definitions := brokerDefinitions(maps.Keys(b.settings))
 	if _, set := b.settings[KeepCompressed]; set { // It is in no list, and yet can decide what compression.type means.
@@ -44,9 +46,31 @@ func (b *Broker) Rows() []Row {
 				row.Value = "[hidden]"
 			}
 		}
+		if d.Name == CompressionType {
+			b.showCompression(&row, stored)
+		}
 		rows = append(rows, row)
 	}
 	return rows
+}
+
+// showCompression puts the value in force into the row of compression.type.
+func (b *Broker) showCompression(row *Row, stored *Resolver) {
+	e := Find(cmp.Or(stored, NewResolver(b, nil, nil)).DescribeBroker(true /* own */), CompressionType)
+	origin := CompressionOrigin(e.Synonyms)
+	if origin == "" {
+		return
+	}
+
+	row.Value = e.Value
+	row.Source = "cluster state"
+	if decides := e.Synonyms[0]; decides.Source == SourceStaticBroker {
+		row.Source = b.settings[decides.Name].Origin
+	}
+	row.Doc = "From " + origin + "."
+	if stored == nil {
+		row.Doc += " No cluster state was read, so this holds for a new installation."
+	}
 }
 
 // firstSentence returns doc up to the first full stop that is followed by a space.

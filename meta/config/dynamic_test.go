@@ -78,7 +78,7 @@ func TestDynamicSettings(t *testing.T) {
 	if found != "6 dynamic broker" || len(entries) != len(BrokerDefinitions())+1 {
 		t.Errorf("described as %q among %d", found, len(entries))
 	}
-	if len(b.Rows()) != len(BrokerDefinitions())+1 {
+	if len(b.Rows(nil)) != len(BrokerDefinitions())+1 {
 		t.Error("--print-config leaves out that of a listener")
 	}
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -97,13 +98,19 @@ func (r *Resolver) keeps(overrides map[string]string) bool {
 
 // keepInForce returns the value of KeepCompressed for a topic, which is true once a client has chosen producer.
 func (r *Resolver) keepInForce(overrides map[string]string) Keep {
+	if r.overridesKeep(overrides) {
+		return KeepAlways
+	}
+	keep, _ := r.keep(overrides)
+	return keep
+}
+
+// overridesKeep reports whether a client has chosen producer for a topic, so that KeepCompressed no longer counts.
+func (r *Resolver) overridesKeep(overrides map[string]string) bool {
 	keep, source := r.keep(overrides)
 	topicRefuses := keep == KeepNever && source == SourceTopic
 	brokersChoose := r.choosesProducer(r.dynamic) || r.choosesProducer(r.dynamicAll)
-	if r.choosesProducer(overrides) || (brokersChoose && !topicRefuses) {
-		return KeepAlways
-	}
-	return keep
+	return r.choosesProducer(overrides) || (brokersChoose && !topicRefuses)
 }
 
 // WithholdsCodecs reports whether topics get no codec by default, although the broker's own settings name only producer or the retired
@@ -188,7 +195,7 @@ func (r *Resolver) MirrorInheritsKeep(overrides map[string]string) Keep {
 }
 
 // describeCompression puts into the entry of compression.type what KeepCompressed makes of it, with that setting's values as
-// synonyms.
+// synonyms. The first synonym is the one that decides, as in Kafka.
 func (r *Resolver) describeCompression(entries []Entry, overrides map[string]string) []Entry {
 	e := Find(entries, CompressionType)
 	var values []SynonymValue
@@ -196,18 +203,53 @@ func (r *Resolver) describeCompression(entries []Entry, overrides map[string]str
 		values = append(values, f.SynonymValue)
 	}
 
-	if compressionOf(strings.TrimSpace(e.Value)) == CompressionProducer {
-		if !r.keeps(overrides) {
-			e.Apply("uncompressed")
-		}
-		if len(values) > 0 {
-			e.Source = min(e.Source, values[0].Source)
-		}
+	asksForProducer := compressionOf(strings.TrimSpace(e.Value)) == CompressionProducer
+	if asksForProducer && !r.keeps(overrides) {
+		e.Apply("uncompressed")
 	}
-	if len(values) > 0 {
-		e.Applied = true
-		e.Synonyms = append(e.Synonyms, values...)
-		slices.SortStableFunc(e.Synonyms, func(a, b SynonymValue) int { return int(a.Source) - int(b.Source) })
+	if asksForProducer && len(values) > 0 {
+		e.Source = min(e.Source, values[0].Source)
 	}
+
+	decides := asksForProducer && !r.overridesKeep(overrides)
+	if old, upgraded := r.dynamicAll[OldKeepDefault]; upgraded && decides && len(values) == 0 {
+		values = append(values, SynonymValue{Name: OldKeepDefault, Value: old, Source: SourceDynamicDefaultBroker})
+	}
+	if len(values) == 0 {
+		return entries
+	}
+
+	e.Applied = true
+	first := e.Synonyms[0]
+	if decides {
+		first = values[0]
+	}
+	others := slices.DeleteFunc(append(e.Synonyms, values...), func(s SynonymValue) bool { return s == first })
+	slices.SortStableFunc(others, func(a, b SynonymValue) int { return int(a.Source) - int(b.Source) })
+	e.Synonyms = slices.Insert(others, 0, first)
 	return entries
+}
+
+// CompressionOrigin says where the value of compression.type comes from, given its synonyms. It returns "" for the plain default.
+func CompressionOrigin(synonyms []SynonymValue) string {
+	if len(synonyms) == 0 || synonyms[0].Source == SourceDefault {
+		return ""
+	}
+	words := func(s SynonymValue) string {
+		name, inherited := CutInherited(s.Name)
+		place := s.Source.String()
+		if inherited && s.Source == SourceDynamicDefaultBroker {
+			place = "stored by the upgrade"
+		} else if inherited {
+			place = SourceInherited.String()
+		}
+		return fmt.Sprintf("%s=%s (%s)", name, s.Value, place)
+	}
+
+	origin := words(synonyms[0])
+	named := slices.IndexFunc(synonyms, func(s SynonymValue) bool { return s.Name == CompressionType })
+	if named > 0 && synonyms[named].Source != SourceDefault {
+		origin += ", over " + words(synonyms[named])
+	}
+	return origin
 }

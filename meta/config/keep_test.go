@@ -189,9 +189,36 @@ func TestOldNameIsDescribedAsCompressionType(t *testing.T) {
 	f(installation{}.resolver().DescribeTopic(nil), "producer (default)")
 }
 
+func TestDescriptionNamesWhatDecidesTheCompression(t *testing.T) {
+	f := func(in installation, want string) {
+		t.Helper()
+		e := Find(in.resolver().DescribeTopic(in.topic), CompressionType)
+		if got := e.Value + ": " + CompressionOrigin(e.Synonyms); got != strings.NewReplacer("K", KeepCompressed, "C", CompressionType).Replace(want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	one := func(name, value string) map[string]string { return map[string]string{name: value} }
+	producer, never, upgraded := one(CompressionType, "producer"), one(KeepCompressed, "false"), one(OldKeepDefault, "false")
+	gained := altered(t, ScopeBroker, upgraded, CompressionType+"=producer")
+
+	f(installation{}, "producer: ")
+	f(installation{topic: one(CompressionType, "lz4"), static: never}, "lz4: C=lz4 (topic)")
+	f(installation{all: upgraded}, "uncompressed: K=false (stored by the upgrade)")
+	f(installation{all: one(OldKeepDefault, "auto")}, "producer: K=auto (stored by the upgrade)")
+	f(installation{all: upgraded, static: producer}, "uncompressed: K=false (stored by the upgrade), over C=producer (static)")
+	f(installation{all: upgraded, topic: one(Inherited(KeepCompressed), "true")}, "producer: K=true (inherited)")
+	f(installation{all: gained, static: never}, "producer: C=producer (dynamic default)")
+
+	// These two look the same but for their origin, and only the first follows the brokers.
+	f(installation{all: upgraded, topic: Migrate(producer)}, "uncompressed: K=false (stored by the upgrade), over C=producer (topic)")
+	f(installation{all: upgraded, topic: never}, "uncompressed: K=false (topic)")
+	f(installation{all: gained, topic: Migrate(producer)}, "producer: C=producer (topic)")
+	f(installation{all: gained, topic: never}, "uncompressed: K=false (topic), over C=producer (dynamic default)")
+}
+
 func TestOldNameIsPrintedOnlyIfItIsSet(t *testing.T) {
 	for _, settings := range []map[string]string{nil, {KeepCompressed: "false"}} {
-		printed := slices.ContainsFunc(mustBroker(t, settings).Rows(), func(r Row) bool { return r.Name == KeepCompressed })
+		printed := slices.ContainsFunc(mustBroker(t, settings).Rows(nil), func(r Row) bool { return r.Name == KeepCompressed })
 		if printed != (settings != nil) {
 			t.Errorf("with %v, it is printed: %t", settings, printed)
 		}

@@ -24,7 +24,7 @@ func (Secret) MarshalText() ([]byte, error) { return []byte(hidden), nil }
 
 // Format implements fmt.Formatter, so that printing the settings shows no secret.
 func (b Broker) Format(f fmt.State, _ rune) {
-	for _, row := range b.Rows() {
+	for _, row := range b.Rows(nil) {
 		if _, set := b.settings[row.Name]; set {
 			fmt.Fprintf(f, "%s=%q ", row.Name, row.Value)
 		}

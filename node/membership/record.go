@@ -32,6 +32,16 @@ func IsMember(dataDir string) bool {
 	return err == nil
 }
 
+// RecordedNodeID returns the id with which some data directories have run in a cluster, if they have.
+func RecordedNodeID(dataDirs []string) (id int32, recorded bool) {
+	for _, dir := range dataDirs {
+		if r, err := readRecord(filepath.Join(dir, datadir.MemberName)); err == nil && r.Version != 0 {
+			return r.NodeID, true
+		}
+	}
+	return 0, false
+}
+
 func (a *Agent) dataDir() string { return filepath.Dir(a.options.Meta.Dir) }
 
 func (a *Agent) recordPath() string { return filepath.Join(a.dataDir(), datadir.MemberName) }
