@@ -11,6 +11,7 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
+	"millrace/meta/cluster"
 	"millrace/node"
 	"millrace/packed"
 	"millrace/perf"
@@ -274,6 +275,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		TimestampAfterMax:  config.TimestampAfterMaxMS,
 		Yields:             c.loop == nil,
 		AllowTransactional: p.transactional,
+		NotesFraming:       c.server.node.Image().Level >= cluster.LevelFraming,
 	}
 	if decoded.Bytes > c.server.node.Config.ProduceDecodedBytesMax {
 		c.limits.PlainBytesMax = decoded.Bytes

@@ -254,6 +254,7 @@ func (c *cursor) takeBatch(b *recordbatch.Batch) error {
 
 func (c *cursor) append(b *recordbatch.Batch) error {
 	batches, a := c.fetcher.batches, new(engine.Append)
+	batches.NotesFraming = c.fetcher.node.Image().Level >= cluster.LevelFraming
 	if err := batches.Open(b, c.end, packed.Stored(c.config(), b.Codec())); err != nil {
 		return err
 	}

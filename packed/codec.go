@@ -40,6 +40,8 @@ func known(c model.Codec) bool { return c != model.CodecNone && c <= model.Codec
 type Method struct {
 	Codec model.Codec
 	Level int
+	// Framed gives snappy the framing of snappy-java. It means nothing for other codecs.
+	Framed bool
 	// IfWorthwhile applies the method only to a batch that Worthwhile accepts and that needs no new compression.
 	IfWorthwhile bool
 }
@@ -64,11 +66,11 @@ func Fast(c model.Codec) Method {
 }
 
 // Configured returns the method that a topic's compression.type selects. For "producer" and "uncompressed" that is no
-// compression.
+// compression. As in Kafka, snappy is framed.
 func Configured(t *topicconfig.Topic) Method {
 	for c := model.CodecNone + 1; c <= model.CodecMax; c++ {
 		if codecs[c].setting == t.Compression {
-			return Method{Codec: c, Level: codecs[c].level(t)}
+			return Method{Codec: c, Level: codecs[c].level(t), Framed: true}
 		}
 	}
 	return Method{}

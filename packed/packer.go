@@ -27,7 +27,7 @@ func (a *appender) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Packer compresses into the form that every client reads. The zero value is ready. It keeps one compressor per codec
+// Packer compresses into the forms that the common clients write. The zero value is ready. It keeps one compressor per codec
 // and is too slow for event loops.
 type Packer struct {
 	out     appender
@@ -57,6 +57,9 @@ func (p *Packer) Pack(dst []byte, m Method, content []byte) ([]byte, error) {
 		return dst, err
 	}
 	w := p.writers[m.Codec]
+	if snappy, ok := w.(*snappyWriter); ok {
+		snappy.framed = m.Framed
+	}
 	p.out.b = dst
 	defer func() { p.out.b = nil }()
 	w.begin(&p.out, len(content))

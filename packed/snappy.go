@@ -9,10 +9,13 @@ import (
 	strict "github.com/golang/snappy"
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/snappy"
+
+	"millrace/engine/model"
 )
 
 // The Java client uses the framing of snappy-java (xerial): a 16-byte header, then chunks that each consist of a big-endian
-// length and a snappy block. Other clients write one bare block. All read that, and some nothing else, so it is what Packer writes.
+// length and a snappy block. Other clients write one bare block. Some consumers read only the one form and some only the other, so a
+// producer's records keep theirs.
 const (
 	xerialMagic      = "\x82SNAPPY\x00"
 	xerialHeader     = xerialMagic + "\x00\x00\x00\x01\x00\x00\x00\x01" // version and least compatible version
@@ -58,6 +61,9 @@ func unpackSnappy(u *Unpacker, src []byte) error {
 	return nil
 }
 
+// Framed reports whether a body is snappy in the framing of snappy-java.
+func Framed(c model.Codec, body []byte) bool { return c == model.CodecSnappy && isXerial(body) }
+
 func isXerial(src []byte) bool {
 	return len(src) >= xerialHeaderSize && strings.HasPrefix(string(src[:len(xerialMagic)]), xerialMagic)
 }
@@ -95,22 +101,34 @@ func decodeSnappyBlock(src []byte, u *Unpacker) error {
 	return nil
 }
 
-type snappyWriter struct{ out *appender }
+type snappyWriter struct {
+	out    *appender
+	framed bool
+}
 
 func newSnappyWriter(int) (writer, error) { return new(snappyWriter), nil }
 
 func (w *snappyWriter) begin(out *appender, size int) {
 	w.out = out
-	out.b = binary.AppendUvarint(out.b, uint64(size))
+	if w.framed {
+		out.b = append(out.b, xerialHeader...)
+	} else {
+		out.b = binary.AppendUvarint(out.b, uint64(size))
+	}
 }
 
-// Write continues the one block with the elements of others, without the length that each of those begins with.
+// Write adds framed blocks, or continues the one bare block with the elements of others, without the length that each of those begins with.
 func (w *snappyWriter) Write(content []byte) (int, error) {
 	for part := range slices.Chunk(content, snappyWindow) {
-		dst := slices.Grow(w.out.b, s2.MaxEncodedLen(len(part)))
-		block := s2.EncodeSnappy(dst[len(dst):cap(dst)], part)
-		_, lengthBytes := binary.Uvarint(block)
-		w.out.b = append(dst, block[lengthBytes:]...)
+		dst := slices.Grow(w.out.b, 4+s2.MaxEncodedLen(len(part)))
+		block := s2.EncodeSnappy(dst[len(dst)+4:cap(dst)], part)
+		if w.framed {
+			dst = binary.BigEndian.AppendUint32(dst, uint32(len(block)))
+		} else {
+			_, lengthBytes := binary.Uvarint(block)
+			block = block[lengthBytes:]
+		}
+		w.out.b = append(dst, block...)
 	}
 	return len(content), nil
 }

@@ -331,12 +331,20 @@ func TestXXH32(t *testing.T) {
 	}
 }
 
-// Some clients read no framing, and the library that is compared here reads none either.
-func TestC13SnappyIsWrittenAsOneBareBlock(t *testing.T) {
+// The library that is compared here reads no framing.
+func TestC13SnappyIsWrittenBareOrFramed(t *testing.T) {
+	var packer Packer
+	var unpacker Unpacker
 	for _, size := range []int{1, 100, snappyWindow, snappyWindow + 1, 3*packStepBytes + 5} {
 		content := bytes.Repeat([]byte("a line of the log\n"), size)[:size]
-		got, err := strict.Decode(nil, compressBody(t, model.CodecSnappy, content))
-		if err != nil || !bytes.Equal(got, content) {
+		framed, _ := packer.Pack(nil, Method{Codec: model.CodecSnappy, Framed: true}, content)
+		got, form, err := unpacker.Unpack(model.CodecSnappy, framed, 1<<20)
+		if err != nil || form != Usual || !Framed(model.CodecSnappy, framed) || !bytes.Equal(got, content) {
+			t.Errorf("%d bytes have become %d in the framing %.16x, of form %d: %v", size, len(got), framed, form, err)
+		}
+
+		bare, _ := packer.Pack(nil, Default(model.CodecSnappy), content)
+		if got, err = strict.Decode(nil, bare); err != nil || !bytes.Equal(got, content) {
 			t.Errorf("%d bytes have become %d: %v", size, len(got), err)
 		}
 	}

@@ -39,13 +39,15 @@ const (
 	FlagControl Flags = 1 << 2
 	// FlagDeleteHorizon means that DeleteHorizon is set.
 	FlagDeleteHorizon Flags = 1 << 3
+	// FlagFramed means that the producer's snappy had the framing of snappy-java. Below feature level 17 it is never set.
+	FlagFramed Flags = 1 << 4
 
-	flagsKnown = FlagLogAppendTime | FlagTransactional | FlagControl | FlagDeleteHorizon
+	flagsKnown = FlagLogAppendTime | FlagTransactional | FlagControl | FlagDeleteHorizon | FlagFramed
 )
 
 // String returns the names of the set flags joined by "+", or "none".
 func (f Flags) String() string {
-	names := [...]string{"log-append-time", "transactional", "control", "delete-horizon"}
+	names := [...]string{"log-append-time", "transactional", "control", "delete-horizon", "framed"}
 	s := ""
 	for i, name := range names {
 		if f&(1<<i) != 0 {

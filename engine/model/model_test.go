@@ -150,7 +150,7 @@ func TestHeaderRefusals(t *testing.T) {
 		"version 0":         {patched(good, set(6, 0)), ErrVersion},
 		"kind 0":            {patched(good, set(7, 0)), ErrKind},
 		"kind 4":            {patched(good, set(7, 4)), ErrKind},
-		"flag 4":            {patched(good, set(9, 0x10)), ErrFlags},
+		"flag 5":            {patched(good, set(9, 0x20)), ErrFlags},
 		"flag 15":           {patched(good, set(8, 0x80)), ErrFlags},
 		"body codec":        {patched(good, set(11, 5)), ErrBodyCodec},
 		"foreign":           {patched(good, set(12, 1)), ErrForeign},

@@ -67,8 +67,8 @@ func (c *compactor) parsePacked(a *storedAppend, from, to int64) error {
 	return nil
 }
 
-// addKept compresses the retained records of the append parsed last into b.
-func (p *repacker) addKept(b *model.Builder, codec model.Codec, kept []bool) (err error) {
+// addKept compresses the retained records of the append parsed last into b, in the codec and the framing of its body.
+func (p *repacker) addKept(b *model.Builder, a *storedAppend, kept []bool) (err error) {
 	p.content = p.content[:0]
 	count := 0
 	for i, raw := range p.records {
@@ -78,10 +78,12 @@ func (p *repacker) addKept(b *model.Builder, codec model.Codec, kept []bool) (er
 		}
 	}
 
-	p.body, err = p.packer.Pack(p.body[:0], packed.Fast(codec), p.content)
+	method := packed.Fast(a.header.BodyCodec)
+	method.Framed = packed.Framed(method.Codec, a.bytes[model.HeaderSize:])
+	p.body, err = p.packer.Pack(p.body[:0], method, p.content)
 	if err != nil {
 		return err
 	}
-	b.AddPacked(codec, count, len(p.content), p.body)
+	b.AddPacked(method.Codec, count, len(p.content), p.body)
 	return nil
 }

@@ -55,7 +55,7 @@ func (p *cleanPass) addKept(h *model.AppendHeader, a *storedAppend, latest int64
 // addRecords gives the retained records of an append to the builder.
 func (p *cleanPass) addRecords(a *storedAppend) error {
 	if a.header.Packed() {
-		return p.repacker.addKept(&p.builder, a.header.BodyCodec, p.kept)
+		return p.repacker.addKept(&p.builder, a, p.kept)
 	}
 
 	at := 0

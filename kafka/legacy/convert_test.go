@@ -153,3 +153,25 @@ func seal(set []byte) {
 		set = set[end:]
 	}
 }
+
+func TestE40MessagesKeepTheFramingOfSnappy(t *testing.T) {
+	var c Converter
+	for _, framed := range []bool{false, true} {
+		value, _ := c.packer.Pack(nil, packed.Method{Codec: model.CodecSnappy, Framed: framed}, setOf(message{Value: []byte("v")}))
+		set := setOf(message{Attributes: int8(model.CodecSnappy), Value: value})
+		produced, err := c.Produced(set, 1<<20)
+		copied, _, copyErr := c.Stored(set, 1<<20)
+		if err := errors.Join(err, copyErr); err != nil {
+			t.Fatal(err)
+		}
+		for _, batch := range [][]byte{produced, copied} {
+			if packed.Framed(model.CodecSnappy, batch[recordbatch.HeaderSize:]) != framed {
+				t.Errorf("%x has become %x", set, batch)
+			}
+		}
+	}
+
+	if m := c.shrink(message{Value: make([]byte, 10_000)}, model.CodecSnappy, 1000); !packed.Framed(m.codec(), m.Value) {
+		t.Errorf("an old consumer gets %s that begins with %.16x", m.codec(), m.Value)
+	}
+}

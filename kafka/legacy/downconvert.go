@@ -105,6 +105,7 @@ func (c *Converter) shrink(m message, codec model.Codec, bytesMax int) message {
 	wrapper := message{Offset: m.Offset, Magic: m.Magic, Timestamp: m.Timestamp}
 	for _, method := range []packed.Method{packed.Default(codec), {Codec: model.CodecGzip, Level: gzipLevelBest}} {
 		var err error
+		method.Framed = true // as in every message that Kafka converts
 		wrapper.Attributes = m.Attributes | int8(method.Codec)
 		wrapper.Value, err = c.packer.Pack(wrapper.Value[:0], method, content)
 		if err == nil && wrapper.size() <= bytesMax {

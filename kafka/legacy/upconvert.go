@@ -26,7 +26,8 @@ type Converter struct {
 // batch collects messages as the records of one batch.
 type batch struct {
 	kmsg.RecordBatch
-	codec model.Codec
+	codec  model.Codec
+	framed bool
 }
 
 func (b *batch) add(m *message, offset, timestamp int64) {
@@ -46,7 +47,9 @@ func (b *batch) takes(offset int64) bool {
 
 func (c *Converter) encode(b *batch, logAppendTime bool) (out []byte, err error) {
 	if b.codec != model.CodecNone {
-		if b.Records, err = c.packer.Pack(nil, packed.Default(b.codec), b.Records); err != nil {
+		method := packed.Default(b.codec)
+		method.Framed = b.framed
+		if b.Records, err = c.packer.Pack(nil, method, b.Records); err != nil {
 			return nil, err
 		}
 	}
@@ -80,6 +83,7 @@ func (c *Converter) Produced(set []byte, bytesMax int64) ([]byte, error) {
 			b.add(&m, int64(b.NumRecords), m.Timestamp)
 		default:
 			b.codec = m.codec()
+			b.framed = packed.Framed(b.codec, m.Value)
 			err = c.eachWrapped(&m, bytesMax, func(inner *message, _ int64) error {
 				b.add(inner, int64(b.NumRecords), inner.Timestamp)
 				return nil
@@ -117,6 +121,7 @@ func (c *Converter) Stored(set []byte, bytesMax int64) (converted []byte, size i
 	if b.codec = first.codec(); b.codec == model.CodecNone {
 		err = add(&first, first.Offset)
 	} else {
+		b.framed = packed.Framed(b.codec, first.Value)
 		err = c.eachWrapped(&first, bytesMax, add)
 	}
 	// A message that cannot join is left for the next call, which also reports its faults.

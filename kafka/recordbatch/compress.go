@@ -56,6 +56,9 @@ func (c *Compressor) block(e *encoding, dst, records []byte, last bool, from int
 	if !named {
 		method = packed.Fast(e.in.Header.Codec)
 	}
+	if h := &e.in.Header; h.Codec == model.CodecSnappy {
+		method.Framed = h.Flags&model.FlagFramed != 0
+	}
 	out, err := c.packer.Pack(append(dst, c.plain[:HeaderSize]...), method, c.plain[HeaderSize:])
 	if err != nil {
 		return dst, err

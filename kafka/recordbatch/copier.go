@@ -17,6 +17,8 @@ const copiedBytesMax = 1 << 30
 // A Copier belongs to one goroutine. Between Open and Close the engine calls its SizeBound and EncodeAppend to write the append, which
 // is the stored form of the batch.
 type Copier struct {
+	NotesFraming bool // see Limits
+
 	decoder *Decoder
 	batch   Batch
 	from    int64
@@ -56,7 +58,7 @@ func (c *Copier) Open(b *Batch, from int64, pack packed.Method) error {
 	c.whole = from <= b.BaseOffset && !b.Sparse() && !b.Control()
 
 	limits := Limits{DecodedBytesMax: copiedBytesMax, DecodedSetting: "the limit of a stored batch", BatchBytesMax: math.MaxInt32,
-		TimestampBeforeMax: math.MaxInt64, TimestampAfterMax: math.MaxInt64, LogAppendTime: b.LogAppendTime()}
+		TimestampBeforeMax: math.MaxInt64, TimestampAfterMax: math.MaxInt64, LogAppendTime: b.LogAppendTime(), NotesFraming: c.NotesFraming}
 	// The decoder gives every record the time Now, which here must be the time that the source cluster set.
 	if b.LogAppendTime() {
 		limits.Now = b.MaxTimestamp

@@ -47,6 +47,8 @@ type Limits struct {
 	Yields bool
 	// AllowTransactional accepts transactional batches.
 	AllowTransactional bool
+	// NotesFraming allows model.FlagFramed.
+	NotesFraming bool
 }
 
 // Decoder turns one produced batch at a time into a stored append. It belongs to one goroutine, keeps its
@@ -98,6 +100,9 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 	d.records = b.Records
 	if b.Codec() == model.CodecNone {
 		return nil
+	}
+	if b.Codec() == model.CodecSnappy {
+		d.limits.Pack.Framed = packed.Framed(b.Codec(), b.Records)
 	}
 
 	// Every record has at least recordSizeMin bytes, so an impossible count is refused before the cost of decompressing.
@@ -176,6 +181,9 @@ func (d *Decoder) Header(h *model.AppendHeader) {
 	h.Codec = b.Codec()
 	if b.Transactional() {
 		h.Flags |= model.FlagTransactional
+	}
+	if d.limits.NotesFraming && packed.Framed(b.Codec(), b.Records) {
+		h.Flags |= model.FlagFramed
 	}
 
 	h.BaseTimestamp, h.MaxTimestamp = b.BaseTimestamp, b.MaxTimestamp

@@ -14,7 +14,7 @@ import (
 // compressed anew. codec is the compression that fetches apply to appends that are not packed.
 func (d *Decoder) RelayedSize(h *model.AppendHeader, codec model.Codec) int {
 	b := &d.batch
-	special := b.Attributes&^(attributeCodec|attributeTransactional) != 0 || h.Flags&^model.FlagTransactional != 0
+	special := b.Attributes&^(attributeCodec|attributeTransactional) != 0 || h.Flags&^(model.FlagTransactional|model.FlagFramed) != 0
 	switch {
 	case special || b.MaxTimestamp != h.MaxTimestamp:
 		return 0

@@ -61,6 +61,24 @@ func TestRelayedBatchEqualsTheFetchedOne(t *testing.T) {
 	}
 }
 
+func TestFramedSnappyIsNotedOnlyIfAllowedAndIsRelayed(t *testing.T) {
+	b := newTestBatch(randomRecords(rand.New(rand.NewPCG(1, 2)), 5, 100))
+	b.attributes = uint16(model.CodecSnappy)
+	b.body, _ = new(packed.Packer).Pack(nil, packed.Method{Codec: model.CodecSnappy, Framed: true}, b.body)
+	for notes, want := range map[bool]model.Flags{false: 0, true: model.FlagFramed} {
+		limits := testLimits()
+		limits.Pack, limits.NotesFraming = packed.Default(model.CodecSnappy), notes
+		stored, err := storeWith(NewDecoder(perf.NewPool(1<<20), nil), &limits, b.encode(), 0)
+		var h model.AppendHeader
+		if err != nil || h.Parse(stored, testIdentity) != nil || h.Flags != want {
+			t.Errorf("the flags are %s, want %s: %v", h.Flags, want, err)
+		}
+		if relayed, fetched := relay(t, b.encode(), limits, model.CodecNone); !bytes.Equal(relayed, fetched) {
+			t.Errorf("with the flags %s:\n%x\n%x", want, relayed, fetched)
+		}
+	}
+}
+
 func TestChangedBatchIsNotRelayed(t *testing.T) {
 	wire := producedWith(t, model.CodecGzip, randomRecords(rand.New(rand.NewPCG(1, 2)), 5, 100))
 	stamped := testLimits()

@@ -157,6 +157,29 @@ func TestX05AppendTimeAndLargeBatch(t *testing.T) {
 	p.want(0, "verified: 3 records", "status", "--verify", "--check")
 }
 
+func TestE40CopyNotesTheFramingOfSnappy(t *testing.T) {
+	parallel(t)
+	p := newPair(newSource(t, 1), 1, "compression.type=uncompressed", "broker.rack=a")
+	name := p.topic("t", 1, "retention.ms=-1")
+	framed := bt.LogBatch(bt.Snappy, 100)
+	framed.Payload = bt.SnappyJava(1, 1, framed.EncodeRecords())
+	conn, topic := p.src.leader(name)
+	conn.MustProduce(topic, 0, bt.LogBatch(bt.Snappy, 0))
+	conn.MustProduce(topic, 0, framed)
+	p.start()
+	p.caughtUp(name)
+
+	p.dst.cli("", "config", "set", "brokers", "compression.type=producer")
+	conn, topic = p.dst.leader(name)
+	await(t, "the forms", func() error {
+		var got []bool
+		for _, b := range conn.Batches(topic, 0, 0) {
+			got = append(got, b.Codec == bt.Snappy, strings.HasPrefix(string(b.Payload), string(bt.SnappyJava(1, 1))))
+		}
+		return equal(got, "[true false true true]")
+	})
+}
+
 func TestX06MirrorTopicsAreReadOnly(t *testing.T) {
 	parallel(t)
 	p := newPair(newSource(t, 1), 1, "millrace.mqtt.listeners=mqtt://127.0.0.1:0", "millrace.tier.url=file://"+t.TempDir())
