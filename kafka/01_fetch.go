@@ -92,6 +92,7 @@ type fetchRequest struct {
 	decodedBytes int          // The chunks that its reads were the first to need.
 	reply        *perf.Buffer // The encoded response.
 	stream       fetchStream  // Used if the response has holes.
+	search       recordSearch
 	hints        leaderHints
 	records      int // The number of records in the response so far.
 	bytes        int // The bytes of records in the response so far.

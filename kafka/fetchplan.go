@@ -5,11 +5,11 @@ import (
 	"errors"
 
 	"millrace/engine"
-	"millrace/engine/model"
 	"millrace/engine/tailcache"
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
 	"millrace/node/tier"
+	"millrace/packed"
 )
 
 // plan leases the bytes that each partition can serve, within the limits of the request. Unless block is set, it touches
@@ -121,7 +121,7 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit, total int, block bool) (sen
 	if s == f.awaited {
 		s.span.IfFull = engine.ExceedIfFull // Its records may begin only in the chunk after the one that it has waited for.
 	}
-	err = s.readPastEmpty(limit, block)
+	err = f.readToRecord(s, limit, block)
 	f.decodedBytes += s.span.TakeDecoded()
 	s.span.Form = nil // The later reads of a stream count stored bytes.
 	if err != nil || s.span.Len() == 0 {
@@ -156,33 +156,63 @@ func (f *fetchRequest) planSpan(s *fetchSlot, limit, total int, block bool) (sen
 	return sent, nil
 }
 
-// emptySpansMax limits the reads that one fetch spends on empty appends. After that it sends an empty batch.
-const emptySpansMax = 16
+// loopReadsMax limits the reads that an event loop spends on finding a partition's next record. A worker does the rest.
+const loopReadsMax = 16
 
-// readPastEmpty leases the span of s, and first moves s.spanOffset past the empty appends at which it stands. Compaction ends a segment
-// with one where Kafka's has none, and kafka-go goes back to offset 1 after a response that has nothing but an empty batch.
-func (s *fetchSlot) readPastEmpty(limit int, block bool) error {
+// readToRecord leases the span of s, and first moves s.spanOffset past the appends of which compaction has left no record from there on.
+// kafkajs and kafka-go go on after the last record that they have got, so a response without one would be the answer for ever.
+func (f *fetchRequest) readToRecord(s *fetchSlot, limit int, block bool) error {
 	for reads := 0; ; reads++ {
 		from := s.spanOffset
+		h := &s.span.Header
 		err := s.found.Log().ReadUnlessStalled(&s.span, from, s.upTo, limit, block)
-		if err != nil || s.span.Len() == 0 || s.span.Header.Kind != model.KindEmpty || reads == emptySpansMax {
+		if err != nil || s.span.Len() == 0 || int64(h.RecordCount) > max(from-h.BaseOffset, 0) {
 			return err
 		}
+		if !block && (h.Packed() || reads == loopReadsMax) {
+			s.span.Release()
+			return engine.ErrNeedsLoad
+		}
 
-		_ = engine.Guard((*passingEmpty)(s)) // If the read faults, so does the encoder's, which reports it.
-		if s.spanOffset == from {
+		f.search.slot = s
+		f.search.next = from
+		_ = engine.Guard(&f.search) // If the read faults, so does the encoder's, which reports it.
+
+		// If no record follows, the consumer needs an empty batch to get to the end.
+		passes := f.search.next > from && (f.search.next < s.upTo || f.listMoreAborted(s, block))
+		if !passes { //rule: a fetch reads on to a record; off: true
 			return nil
 		}
+		s.spanOffset = f.search.next
 	}
 }
 
-// passingEmpty is a fetchSlot that moves its spanOffset past the empty appends with which its span begins.
-type passingEmpty fetchSlot
+// recordSearch moves next past the appends at the start of a slot's span that have no record from there on. It stops at damage, and
+// decompresses only the first append.
+type recordSearch struct {
+	slot   *fetchSlot
+	next   int64
+	reader packed.Reader
+}
 
 // RunGuarded implements engine.Guarded.
-func (s *passingEmpty) RunGuarded() error {
-	in := recordbatch.Input{Span: s.span.Bytes(), Identity: s.found.Shard.Identity(), From: s.spanOffset, UpTo: s.upTo}
-	s.spanOffset = in.PastEmpty()
+func (r *recordSearch) RunGuarded() error {
+	span, shard := &r.slot.span, r.slot.found.Shard
+	source := packed.Source{Bytes: span.Bytes(), AtBlock: span.AtBlock, Header: span.Header, Identity: shard.Identity(),
+		From: r.next, UpTo: r.slot.upTo, UnpackBytesMax: 1}
+	if span.Header.Packed() {
+		source.UpTo = min(source.UpTo, span.Header.LastOffset+1)
+		source.UnpackBytesMax = 0
+		source.Cache, source.Shard = shard.Contents(), shard.ID()
+	}
+
+	defer r.reader.Close()
+	r.reader.Reset(source)
+	if r.reader.Next() {
+		r.next = max(r.next, r.reader.Header.BaseOffset)
+	} else {
+		r.next = r.reader.NextOffset()
+	}
 	return nil
 }
 

@@ -153,11 +153,14 @@ func (f *fetchRequest) takePiece(s *fetchSlot, piece recode.Piece, room int, fir
 	b := piece.Buffer
 	run := -1 // The index in f.cached of the last run of batches.
 	for at, size := 0, 0; at < len(b.B); at += size {
-		var next int64
-		var records int
-		size, next, records = recordbatch.Extent(b.B[at:])
+		batch := recordbatch.FirstServed(b.B[at:])
+		base, next, records := batch.Offsets()
+		size = len(batch)
 		if next <= s.spanOffset || records == 0 {
 			continue
+		}
+		if int64(records) <= s.spanOffset-base {
+			return bytes, false // Compaction may have left it no record from there on, which readToRecord finds out.
 		}
 		begins := first && bytes == 0
 		if next > s.upTo || (begins && isOversize(size, min(room, f.loop.server.fetchRoom(f.e.Conn)))) {

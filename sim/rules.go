@@ -170,6 +170,7 @@ var rules = append([]rule{
 	// Compaction, and old copies of compacted logs.
 	{"compaction keeps the markers of kept records", ledgerCopies},
 	{"compaction keeps the last append", script("TestE36EveryReplicaKeepsALastTombstoneUntilARecordFollows")},
+	{"a fetch reads on to a record", script("TestE41ResponseHasARecordIfTheLogHasOne")},
 	{"an old copy that missed tombstones is copied again", script("TestO69OldCopiesFollowADownloadWithoutDeletedKeys")},
 	{"a follower below the log start begins again", compactionOldCopy},
 

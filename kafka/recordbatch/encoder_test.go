@@ -254,7 +254,7 @@ func TestE23Gaps(t *testing.T) {
 
 func TestE36OnlyTheLastOfSeveralEmptyBatchesIsServed(t *testing.T) {
 	// Each letter is an append of one offset: e is empty, r has a record, and m is a marker.
-	f := func(appends string, afterEmpty bool, want string, wantPast int64) {
+	f := func(appends string, afterEmpty bool, want string) {
 		t.Helper()
 		var span []byte
 		for i, kind := range appends {
@@ -277,15 +277,15 @@ func TestE36OnlyTheLastOfSeveralEmptyBatchesIsServed(t *testing.T) {
 			got += fmt.Sprintf("%c%d", appends[b.BaseOffset], b.BaseOffset)
 		}
 		endsEmpty := strings.HasSuffix(appends, "e")
-		if err != nil || got != want || res.NextOffset != in.UpTo || res.EndsEmpty != endsEmpty || in.PastEmpty() != wantPast {
-			t.Errorf("%s gives %q, %+v, %v, and records from %d; want %q and %d", appends, got, res, err, in.PastEmpty(), want, wantPast)
+		if err != nil || got != want || res.NextOffset != in.UpTo || res.EndsEmpty != endsEmpty {
+			t.Errorf("%s gives %q, %+v, %v; want %q", appends, got, res, err, want)
 		}
 	}
-	f("reeeeer", false, "r0e5r6", 0)
-	f("eemee", false, "e1m2e4", 2)
-	f("eee", false, "e2", 2)
-	f("eeree", true, "r2e4", 2)
-	f("ee", true, "", 1)
+	f("reeeeer", false, "r0e5r6")
+	f("eemee", false, "e1m2e4")
+	f("eee", false, "e2")
+	f("eeree", true, "r2e4")
+	f("ee", true, "")
 }
 
 func TestControlAppend(t *testing.T) {

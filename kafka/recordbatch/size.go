@@ -48,17 +48,3 @@ func (in *Input) ServedBytes() (bytes int) {
 	}
 	return bytes
 }
-
-// PastEmpty returns the offset after the empty appends with which Span begins, or From if there are none. It does not pass one that
-// reaches UpTo, which is needed to move a consumer there. Span must begin with an append header.
-func (in *Input) PastEmpty() int64 {
-	offset := in.From
-	var h model.AppendHeader
-	for rest := in.Span; h.Parse(rest, in.Identity) == nil; rest = rest[model.HeaderSize:] {
-		if h.Kind != model.KindEmpty || h.LastOffset+1 >= in.UpTo {
-			break
-		}
-		offset = max(offset, h.LastOffset+1)
-	}
-	return offset
-}

@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"slices"
@@ -116,5 +117,56 @@ func TestE36EveryReplicaKeepsALastTombstoneUntilARecordFollows(t *testing.T) {
 		v := []byte("v")
 		f("[kept=v b=]", keyed("kept", v), keyed("a", v), keyed("b", v), keyed("a", nil), keyed("b", nil))
 		f("[kept=v next=v]", keyed("next", v))
+	})
+}
+
+// kafkajs and kafka-go go on after the last record that they have got, and ask for the same again if a response has no later one.
+func TestE41ResponseHasARecordIfTheLogHasOne(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin("log.cleaner.backoff.ms=500")
+		f := func(codec int16, compression string, atRest bool) {
+			topic := e.newTopic(1, "cleanup.policy=compact", "min.compaction.lag.ms=3600000", "min.cleanable.dirty.ratio=0.01",
+				"internal.segment.bytes=25000", compressAfter+"=-1")
+			put := func(codec int16, keys ...string) {
+				var records []bt.Record
+				for _, key := range keys {
+					records = append(records, keyed(key, bytes.Repeat([]byte(key), 10_000/len(key))))
+				}
+				e.conn.MustProduce(topic, 0, bt.NewBatch(records...).Compressed(codec))
+			}
+			for i := range 30 {
+				put(codec, fmt.Sprint("stays ", i), "updated", "updated")
+			}
+			for range 40 { // Each leaves a segment with only an empty append.
+				put(bt.None, "updated", "updated")
+			}
+			put(bt.None, "one", "last")
+			e.setConfig(topic, "min.compaction.lag.ms", "0")
+			e.Await("the log is compacted", func() bool { return len(e.recordsAt(e.node, topic)) == 33 })
+			e.between("the segments", float64(len(segmentsOfTopic(e.node, topic.ID))), 40, 80)
+			if atRest {
+				e.rest(topic)
+			}
+			e.setConfig(topic, "compression.type", compression)
+
+			all := e.recordsAt(e.node, topic)
+			for _, limit := range []int32{1, 300, 1 << 20} {
+				for offset := range e.conn.LogEnd(topic, 0) {
+					want := all[slices.IndexFunc(all, func(r bt.Record) bool { return r.Offset >= offset })].Offset
+					got, _, err := bt.Delivered(e.fetchWithin(topic, offset, limit), offset)
+					if e.Check(err); len(got) == 0 || got[0].Offset != want {
+						e.T.Errorf("codec %d, %s, at rest %t: %d bytes from offset %d have %d records, and should begin with %d",
+							codec, compression, atRest, limit, offset, len(got), want)
+						break
+					}
+				}
+			}
+		}
+		for _, codec := range []int16{bt.None, bt.Gzip} {
+			for _, compression := range []string{"producer", "uncompressed", "lz4"} {
+				f(codec, compression, false)
+				f(codec, compression, true)
+			}
+		}
 	})
 }
