@@ -120,6 +120,7 @@ func (f *shareRequest) offered(r *delivery.Reader) bool {
 // quota.
 func (f *shareRequest) limitReply() {
 	c, s := f.e.conn, f.loop.server
+	f.fetch.Budget = f
 	f.fetch.Bytes = min(f.maxBytes, s.thresholds.LoopReplyMax, c.credit(), s.fetchRoom(c.net))
 	if most, limited := c.quota.Burst(cluster.ConsumerByteRate); limited {
 		f.fetch.Bytes = int(min(float64(f.fetch.Bytes), most))
@@ -169,10 +170,16 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 func (f *shareRequest) fitFirstBatch(p *delivery.Partition) {
 	s, got := f.loop.server, &f.fetch
 	limit := got.Size() + got.Bytes
-	if isOversize(got.Size(), limit) && !s.chargeOversize(f.e, got.Size()) {
+	if isOversize(got.Size(), limit) && !f.Admits(got.Size()) {
 		f.e.outline = outlineBatch(s.node.Log(p.Shard()), got.Batches.B)
 		got.ReleaseBatches()
 	}
+}
+
+// Admits charges the first records to the budget for responses, unless it has done so, and reports whether they have room.
+func (f *shareRequest) Admits(bytes int) bool {
+	f.admitted = f.admitted || f.loop.server.chargeOversize(f.e, bytes)
+	return f.admitted
 }
 
 // slotAfter returns the index of the first slot that sorts after a partition, which need not have a slot itself.

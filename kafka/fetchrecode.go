@@ -1,12 +1,15 @@
 package kafka
 
 import (
+	"math"
 	"slices"
 	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/engine/tailcache"
+	"millrace/engine/topicconfig"
+	"millrace/kafka/fetchcodec"
 	"millrace/kafka/recode"
 	"millrace/kafka/recordbatch"
 	"millrace/node/work"
@@ -224,11 +227,16 @@ func (f *fetchRequest) surveySpan(s *fetchSlot, sent int) bool {
 	f.survey.Input = recordbatch.Input{
 		Span: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, UpTo: s.upTo, Mode: s.codecs.Mode, NoZstd: s.codecs.NoZstd,
 	}
+	f.survey.plainBytesMax = math.MaxInt
+	if topic := s.found.Config; topic.Compression == topicconfig.CompressionProducer && f.e.old == nil {
+		f.survey.plainBytesMax = topic.MessageBytesMax
+	}
 	f.survey.found = f.survey.NeedsCompressor(&s.span.Header)
-	if !f.survey.found && f.survey.MayRecode() {
+	if f.survey.MayRecode() || s.span.Len() > f.survey.plainBytesMax {
 		_ = engine.Guard(&f.survey) // If the read faults, so does the encoder's, which reports it.
 	}
 	f.survey.Span = nil
+	s.codecs.Mode = f.survey.Mode
 	s.compresses = f.survey.found
 	if !s.compresses {
 		return true
@@ -242,11 +250,17 @@ func (f *fetchRequest) surveySpan(s *fetchSlot, sent int) bool {
 // spanSurvey looks for an append that needs a compressor.
 type spanSurvey struct {
 	recordbatch.Input
-	found bool
+	// plainBytesMax is the size beyond which a record changes Mode to fetchcodec.AsProduced. Kafka sends no batch beyond the topic's limit,
+	// and a consumer may refuse one that is much larger.
+	plainBytesMax int
+	found         bool
 }
 
 // RunGuarded implements engine.Guarded.
 func (v *spanSurvey) RunGuarded() error {
-	v.found = v.Recodes()
+	if v.Swells(v.plainBytesMax) { //rule: a large record gets its codec again; off: false
+		v.Mode = fetchcodec.AsProduced
+	}
+	v.found = v.found || (v.MayRecode() && v.Recodes())
 	return nil
 }

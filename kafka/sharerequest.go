@@ -54,6 +54,7 @@ type shareState struct {
 	caughtUp bool
 	failed   bool // some partition cannot be fetched
 	busy     bool // the member has to acknowledge before it gets more
+	admitted bool // see Admits
 
 	code    int16 // The top-level error code.
 	message string

@@ -209,6 +209,7 @@ var rules = append([]rule{
 
 	// Appends in mixed forms.
 	{"the tier compares canonical forms", lostCommits},
+	{"a large record gets its codec again", script("TestE42RecordBeyondTheTopicsLimitGetsItsCodecAgain")},
 	{"a footer has the size of the unpacked chunk", aim{"tiering", ""}},
 	{"unpacking changes a segment's log size", logAny},
 	{"another form is not written in place", specimenRot},

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -56,6 +57,8 @@ type Fetch struct {
 	Bytes    int  // the first record may be larger
 	Whole    bool // Whether Records may be exceeded so that a packed append stays compressed.
 	Consumer fetchcodec.Consumer
+	// Budget reserves the memory for first records beyond Bytes, and reports whether it could.
+	Budget interface{ Admits(bytes int) bool }
 	// Insists says that only partitions with ErrNoRoom have records, so that the first of them is to push out another.
 	Insists bool
 
@@ -381,7 +384,7 @@ func (r *Reader) prepare(upTo int64, bytes int) {
 	r.in = recordbatch.Input{AtBlock: r.span.AtBlock, Header: r.span.Header, Identity: r.p.found.Shard.Identity(),
 		From: r.at, UpTo: upTo, MaxBytes: f.Bytes, AtLeastOne: f.Size() == 0, Thresholds: r.Thresholds}
 	if r.compressor != nil || r.mode == fetchcodec.Uncompressed {
-		r.in.Mode = r.mode
+		r.in.Mode = cmp.Or(r.mode, fetchcodec.AsProduced) // A large record is compressed also with AsStored.
 	}
 	r.reserve(min(bytes, f.Bytes))
 }

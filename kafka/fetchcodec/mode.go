@@ -2,6 +2,7 @@
 //
 // Compression at rest decodes the batches that producers have compressed. Sent like that they take several times the bytes, and a consumer
 // that has fallen behind might never catch up. Compressing them again takes several times the CPU. Choose picks between the two.
+// A fetch overrules AsStored where it meets a record beyond max.message.bytes.
 package fetchcodec
 
 import "millrace/engine/topicconfig"

@@ -58,6 +58,34 @@ func (in *Input) Recodes() bool {
 	return false
 }
 
+// Swells reports whether Span has a block of more than bytesMax bytes whose records their producer had compressed. A large record has a
+// block of its own. Like Recodes, it verifies nothing.
+func (in *Input) Swells(bytesMax int) bool {
+	sent, atBlock := in.Header.Codec, in.AtBlock
+	var block model.BlockHeader
+	for rest := in.Span; len(rest) > max(bytesMax, model.HeaderSize); {
+		if !atBlock {
+			length, _ := model.PeekAppend(rest)
+			_, sent, _ = model.PeekCodecs(rest)
+			if atBlock = length > bytesMax && !model.IsPacked(rest); atBlock {
+				length = model.HeaderSize
+			}
+			rest = rest[min(max(length, model.HeaderSize), len(rest)):]
+			continue
+		}
+
+		if block.Parse(rest) != nil {
+			break
+		}
+		if sent != model.CodecNone && int(block.Length) > bytesMax {
+			return true
+		}
+		rest = rest[min(block.Size(), len(rest)):]
+		atBlock = !block.Last
+	}
+	return false
+}
+
 // skipBlocks returns the bytes after the whole blocks of one append with which b begins, and the last of those blocks. ended is whether
 // that ends its append. Otherwise rest is empty.
 func skipBlocks(b []byte) (rest, last []byte, ended bool) {

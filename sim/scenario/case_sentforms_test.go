@@ -98,3 +98,34 @@ func TestE40CompactionKeepsTheFramingOfSnappy(t *testing.T) {
 		}
 	})
 }
+
+func TestE42RecordBeyondTheTopicsLimitGetsItsCodecAgain(t *testing.T) {
+	exactly(t, 1, func(e *exact) {
+		e.begin()
+		large := func(size int) bt.Record { return keyed("large", bytes.Repeat([]byte("0123456789"), size/10)) }
+		f := func(want string, batches ...*bt.Batch) {
+			topic := e.newTopic(1, "compression.type=uncompressed")
+			for _, batch := range batches {
+				e.conn.MustProduce(topic, 0, batch)
+			}
+			plain := e.formsOf(topic, 50<<20)
+			bt.Want(e.T, "the codecs with uncompressed", strings.ReplaceAll(plain+" ", "plain ", ""), "")
+
+			e.setConfig(topic, "compression.type", "producer")
+			e.sees("the batches", want, e.formsOf(topic, 50<<20))
+			e.rest(topic)
+			for _, limit := range []int32{100_000, 1 << 20, 50 << 20} {
+				for _, b := range e.replayed(topic, limit) {
+					e.between("the bytes of a batch at rest", float64(len(b.Payload)), 0, 1<<20)
+				}
+			}
+
+			e.setConfig(topic, "compression.type", "uncompressed")
+			e.sees("the batches with uncompressed again", plain, e.formsOf(topic, 50<<20))
+		}
+		small := keyed("small", make([]byte, 1000))
+		f("gzip", bt.NewBatch(large(5_600_000)).Compressed(bt.Gzip))
+		f("plain zstd zstd zstd", bt.NewBatch(small), bt.NewBatch(small, large(1_500_000), small).Compressed(bt.Zstd))
+		f("plain plain", bt.NewBatch(large(900_000), large(900_000)).Compressed(bt.Gzip))
+	})
+}

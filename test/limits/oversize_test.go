@@ -3,6 +3,7 @@ package limits
 import (
 	"bytes"
 	"crypto/rand"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -97,6 +98,22 @@ func TestE34OversizeBatchIsStreamedInEveryForm(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestE42RecordWithoutRoomEvenInItsCodecIsStreamedPlain(t *testing.T) {
+	b := startCramped(t)
+	c := bt.Dial(t, b.Addr)
+	topic := b.NewTopic(t, 1, map[string]string{"compression.type": "uncompressed", "max.message.bytes": fmt.Sprint(oversizeBytes + 100_000)})
+	sent := bt.Values(bt.Now(), string(noise(oversizeBytes))+string(make([]byte, 500_000)))
+	c.MustProduce(topic, 0, bt.NewBatch(sent...).Compressed(bt.Zstd))
+	bt.Want(t, "the change", c.AlterTopic(topic.Name, bt.Change("compression.type", 0, new("producer"))), bt.ErrNone)
+
+	bt.WantRecords(t, "Fetch", c.Records(topic, 0, 0), sent, 0)
+	group, _ := b.NewQueue(t, topic)
+	member := b.NewShareConsumer(t, group, topic)
+	member.Take(bt.Limit(1))
+	bt.WantRecords(t, "ShareFetch", member.Records, sent, 0)
+	bt.Want(t, "streamed batches", b.Metric(t, streamedBatches), 2)
 }
 
 func TestE34StalledConsumersHoldLittleAndHoldUpNobody(t *testing.T) {

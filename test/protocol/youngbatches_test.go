@@ -1,6 +1,8 @@
 package protocol
 
 import (
+	"bytes"
+	"crypto/rand"
 	"fmt"
 	"testing"
 
@@ -244,4 +246,26 @@ func TestShareConsumerWithBilledBytesGetsHistoryCompressed(t *testing.T) {
 			t.Errorf("with the rack %q: %d bytes and %d compressed batches, for %d bytes from the producer", rack, got, compressed, sent)
 		}
 	}
+}
+
+func TestE42ShareConsumerGetsALargeRecordInItsCodec(t *testing.T) {
+	b, c := start(t)
+	b.SkipOnKafka(t, "it stores batches in one form")
+	f := func(compression string, limit int32, want int16) {
+		t.Helper()
+		topic := b.NewTopic(t, 1, map[string]string{"compression.type": "uncompressed"})
+		q := workQueueOn(t, b, topic, nil)
+		value := make([]byte, 3_000_000)
+		rand.Read(value[:300_000])
+		c.MustProduce(topic, 0, bt.BatchOf(string(value)).Compressed(bt.Gzip))
+		bt.Want(t, "the change", c.AlterTopic(topic.Name, bt.Change("compression.type", 0, &compression)), bt.ErrNone)
+
+		q.a.Take(func(r *kmsg.ShareFetchRequest) { r.MaxBytes = limit })
+		batches, err := bt.DecodeBatches(q.a.Last.Topics[0].Partitions[0].Records)
+		bt.Require(t, "one batch with the record", err == nil && len(batches) == 1 && bytes.Equal(batches[0].Records[0].Value, value), true)
+		bt.Want(t, fmt.Sprint("the codec with ", compression, " and a limit of ", limit), batches[0].Codec, want)
+	}
+	f("producer", 1<<20, bt.Gzip)
+	f("producer", 200_000, bt.Gzip)
+	f("uncompressed", 1<<20, bt.None)
 }
