@@ -62,7 +62,7 @@ Also in CI (.ci/run)
 
 Before a release (.ci/release)
   test-invariants        the stores with the checks of the tag invariants
-  test-e2e               five Kafka clients
+  test-e2e               seven Kafka clients
   test-s3                tiering and restore on an S3 server
   test-model-rules       the model of replication, which must fail without each rule
   test-routine           what whole clients meet in routine operation, beside Kafka's table

@@ -13,7 +13,8 @@
 // take minutes, produce slowLines of them unless MILLRACE_TEST_E2E_WHOLE=1 asks for all. So the run takes about three minutes
 // on two cores. With each codec a client produces a sample.
 //
-// The run also covers the programs in examples/, against an open broker and a secured cluster.
+// The run also covers the programs in examples/, against an open broker and a secured cluster, and two clients that each read only
+// one form of snappy.
 //
 // To add a client, put it in clients/ and list it in clients.go. A client whose runtime is missing is reported as
 // not run; with MILLRACE_TEST_E2E_ALL=1 that is a failure.

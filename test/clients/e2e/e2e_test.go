@@ -61,6 +61,7 @@ func TestEndToEnd(t *testing.T) {
 		}
 	}
 	t.Run("packed", r.packed)
+	t.Run("framing", r.snappy)
 	t.Run("examples", r.examples)
 	t.Run("kill", func(t *testing.T) { r.kill(t) })
 	for name, why := range r.missing {

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"os"
 	"testing"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 // packed lets every client write every codec to one topic, and every client read all of it.
@@ -19,10 +17,7 @@ func (r *run) packed(t *testing.T) {
 	}
 	all, digest := Input{}, sha256.New()
 	produce := func(producer Client, codec, topicCodec string) {
-		altered, err := r.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "compression.type", Value: &topicCodec}}, topic)
-		if err != nil || altered[0].Err != nil {
-			t.Fatal(altered, err)
-		}
+		r.setConfig(t, topic, "compression.type", topicCodec)
 		if out, err := r.call(producer, "produce", topic, input.Path, codec); err != nil || out != fmt.Sprint(input.Count) {
 			t.Fatalf("%s, %s: %s acknowledged: %v", producer.Name, codec, out, err)
 		}

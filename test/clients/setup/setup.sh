@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds what the client runs need, once, outside the repository.
 #   setup.sh PART...    parts: python node java librdkafka gotests confluent kcat (all without an argument), and
-#                       sarama, for the runs on a cluster, and old_python, old_node and old_java, for the run of old clients
+#                       rust, sarama, for the runs on a cluster, and old_python, old_node and old_java, for the run of old clients
 # Everything lands under $MILLRACE_CLIENTS_CACHE (~/.cache/millrace-clients); a finished part carries a
 # stamp of its pinned versions, so a second run returns at once. What comes from a registry is asked for twice before it
 # counts as not to be had. A part that is missing prints "missing PART: why" and does not fail the others; the exit status
@@ -58,6 +58,16 @@ java_() {
   javac -cp "$cache/java/lib/*" -d "$cache/java/classes" "$here"/../java/*.java >>"$cache/java.log" 2>&1 ||
     { missing java "javac fails (it wants 17 or newer)" "$cache/java.log"; return 3; }
   echo "$want" >"$cache/java.stamp"
+}
+
+rust_() {
+  have cargo || { missing rust "no cargo"; return 3; }
+  local source=$here/../e2e/clients/rust want; want=$(stamp "$source/Cargo.toml" "$source/src/main.rs")
+  done_ rust "$want" && return
+  rm -rf "$cache/rust" "$cache/rust.stamp"; cp -r "$source" "$cache/rust"
+  (cd "$cache/rust" && twice cargo build --target-dir target) >"$cache/rust.log" 2>&1 ||
+    { missing rust "cargo build fails" "$cache/rust.log"; return 3; }
+  echo "$want" >"$cache/rust.stamp"
 }
 
 librdkafka_() {
@@ -159,7 +169,7 @@ kcat_() {
 [ $# -gt 0 ] || set -- python node java librdkafka gotests confluent kcat
 for part in "$@"; do
   case $part in
-  python | node | java | librdkafka | gotests | confluent | sarama | kcat | old_python | old_node | old_java)
+  python | node | java | librdkafka | gotests | confluent | sarama | kcat | rust | old_python | old_node | old_java)
     locked "$part" "${part}_" ; rc=$?; [ $rc -eq 0 ] || status=3 ;;
   *) echo "setup.sh: no part $part" >&2; exit 2 ;;
   esac
