@@ -27,6 +27,8 @@ type Host struct {
 	BytesPerSecond int     // 0 means no limit.
 	// Spared, if set, is a host that it reaches over another link, which has none of these faults.
 	Spared *Host
+	// In and Out are the two directions of a link on which the connections take turns.
+	In, Out FairLink
 	// OnSend, if set, is called after a process of the host has written to a socket. It may kill or pause that process.
 	OnSend func(to netip.AddrPort)
 

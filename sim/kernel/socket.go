@@ -13,8 +13,8 @@ import (
 const (
 	// windowBytes limits what a socket has sent and its peer's process has not read.
 	windowBytes = 256 << 10
-	// slowSegmentBytes limits a segment on a slow link, where the receiver must see progress.
-	slowSegmentBytes = 16 << 10
+	// SlowSegmentBytes limits a segment on a slow link, where the receiver must see progress.
+	SlowSegmentBytes = 16 << 10
 	// orphanTimeout is how long a closed socket tries to deliver the rest of its output.
 	orphanTimeout = time.Minute
 	// keepAliveMax bounds the time until an idle connection notices that the other host has rebooted.
@@ -47,6 +47,7 @@ type segment struct {
 	arrives    time.Duration
 	data       []byte
 	fin, reset bool
+	hadTurn    bool // on the fair links of its route
 }
 
 func (s *socket) send(g segment) {
@@ -61,6 +62,10 @@ func (s *socket) send(g segment) {
 // deliver hands the segments that are due to the peer.
 func (s *socket) deliver() {
 	for len(s.output) > 0 {
+		if !s.output[0].hadTurn {
+			s.takeTurn()
+		}
+
 		g := s.output[0]
 		switch due := max(g.arrives, s.stalledUntil); {
 		case s.lostAt != 0:
@@ -171,9 +176,10 @@ func (s *socket) write(p []byte) (int, error) {
 		s.send(segment{data: data[:at:at]})
 		data = data[at:]
 	}
-	for s.host.BytesPerSecond+s.peer.host.BytesPerSecond > 0 && len(data) > slowSegmentBytes {
-		s.send(segment{data: data[:slowSegmentBytes:slowSegmentBytes]})
-		data = data[slowSegmentBytes:]
+	slow := s.host.BytesPerSecond+s.peer.host.BytesPerSecond+s.host.Out.BytesPerSecond+s.peer.host.In.BytesPerSecond > 0
+	for slow && len(data) > SlowSegmentBytes {
+		s.send(segment{data: data[:SlowSegmentBytes:SlowSegmentBytes]})
+		data = data[SlowSegmentBytes:]
 	}
 	s.send(segment{data: data})
 	if s.host.OnSend != nil {

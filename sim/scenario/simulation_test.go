@@ -151,6 +151,9 @@ func TestRandomFaults(t *testing.T) {
 		s.judgeLosses()
 		s.awaitIntact(s.Nodes...)
 		s.awaitOnlyCopiesSetAside()
+		if rand.IntN(3) == 0 {
+			s.rush()
+		}
 		s.comeToRest()
 	})
 }
