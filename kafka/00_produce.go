@@ -93,8 +93,6 @@ type produceRequest struct {
 	catchesUp bool // Whether appending paused to wait for a newer cluster state.
 	released  bool // Whether its records no longer count against the memory budget.
 
-	delay time.Duration // How long its connection is not read, because it outruns the followers of a partition.
-
 	away bool           // Whether another goroutine owns all fields but e and done.
 	done *engine.Append // The appends that finished while away was set.
 }

@@ -24,8 +24,6 @@ var errNotReplicated = fmt.Errorf("the leader has the records, but an in-sync re
 // review, which enforces the request's timeout.
 func (l *loop) submitted(p *produceRequest) {
 	p.chargeGrowth()
-	// The next requests wait in the socket. Holding this one back would slow no producer with acks=0, and could end in a timeout.
-	p.e.conn.net.Mute(p.delay)
 	if p.pending == 0 {
 		l.produced(p)
 		return

@@ -175,9 +175,6 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 		s.lastOffset = a.Header.LastOffset
 		p.pending++
 		p.accepted += int64(len(records))
-		if p.acks != acksAll {
-			p.delay = max(p.delay, to.Delay(int(a.Header.Length)))
-		}
 		t := &p.topics[len(p.topics)-1]
 		t.found = to.Topic.ID
 		t.accepted.add(&a.Header, len(records))

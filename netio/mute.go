@@ -14,7 +14,7 @@ const (
 // Mute throttles the connection: no requests are read from it for d, or until an earlier throttle ends if that is later. Requests
 // that were already read are still delivered, and a partial frame is read to its end, so that its memory is not held meanwhile.
 // Replies are sent as usual. If the peer has stopped sending, the connection is read anyway, so that its close is not delayed. It
-// returns by how much the throttle has become longer. Kafka's quotas and pacing use it, and the connection rate limit of an address.
+// returns by how much the throttle has become longer. Kafka's quotas use it, and the connection rate limit of an address.
 func (c *Conn) Mute(d time.Duration) (added time.Duration) {
 	if d <= 0 || c.phase == phaseClosed {
 		return 0

@@ -127,10 +127,6 @@ func (n *Node) FollowerRoundTrip() time.Duration {
 	return n.Replication.RoundTrip()
 }
 
-// Delay takes note of an append of so many bytes that waits for no follower, and returns how long its producer must wait before the next.
-// It does not block.
-func (p Partition) Delay(bytes int) time.Duration { return replication.Delay(p.Shard, bytes) }
-
 // VouchesFor reports whether a high watermark of a partition that this broker leads is at least as high as any that an earlier
 // leader has reported (KIP-207). It does not block.
 func (n *Node) VouchesFor(shard *engine.Shard, state engine.State) bool {

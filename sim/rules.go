@@ -122,9 +122,8 @@ var rules = append([]rule{
 	{"PUBACK waits for the fsync of a lone replica", script("TestPubackOfASingleBrokerSurvivesAPowerCutAndQoS0CostsNoFsync")},
 
 	// Load.
-	{"a needed follower stays while it advances", script("TestN191BurstOnManyPartitionsLeavesTheMinimumInSync")},
+	{"a needed follower stays while it advances", script("TestRush")},
 	{"a pull that waits for its turn advances", script("TestN191BurstOnManyPartitionsLeavesTheMinimumInSync")},
-	{"producers are held to the speed of their followers", script("TestN191ProducerThatOutrunsBothFollowersIsSlowed")},
 
 	// Sick nodes.
 	{"a stalled follower leaves early", script("TestN92FencedFollowerIsNotCalledHealthy")},

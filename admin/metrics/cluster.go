@@ -80,8 +80,6 @@ func (c *collector) replication(n *node.Node) {
 	c.counter("replication_received_bytes_total", "Bytes received from leaders.", &m.ReceivedBytes)
 	c.counter("replication_isr_shrinks_total", "ISR shrinks in partitions that this node leads.", &m.ISRShrinks)
 	c.counter("replication_isr_expands_total", "ISR expansions in partitions that this node leads.", &m.ISRExpands)
-	c.counter("replication_paced_batches_total", "Batches with acks=0 or 1 whose producer was slowed because it outran the followers.",
-		&m.PacedBatches)
 	c.exits(n, &m.Exits)
 	c.compression(&m.Compression)
 	c.counter("replication_truncations_total", "Truncations of a local replica to match its leader.", &m.Truncations)

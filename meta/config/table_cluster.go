@@ -85,8 +85,7 @@ func brokerCluster() []*Definition {
 			Doc: "How often the controller looks for partitions to return to their preferred replica."},
 		{Name: "replica.lag.time.max.ms", Type: Long, Default: "30000",
 			Doc: "How long a follower may lag behind its leader before it leaves the in-sync replicas. One that " +
-				"min.insync.replicas needs stays while it advances; once its backlog takes a fifth of this time, producers with " +
-				"acks=0 or 1 are slowed to its speed."},
+				"min.insync.replicas needs stays while it advances."},
 		{Name: "replica.fetch.max.bytes", Type: Int, Default: "1048576",
 			Doc: "Raises the bytes that this broker, as a follower, gets over one link per round trip, as far as " + MemoryLimit +
 				" allows. It never lowers them: they follow the link, from 1 MiB for each partition to 32 MiB."},

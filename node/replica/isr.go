@@ -19,7 +19,6 @@ const (
 // Review returns the change of ISR or leader that is to be proposed, nil if there is none. It returns the same change
 // until Update shows its outcome. Call it after Update and Pull, and regularly.
 func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRChange {
-	l.reviewPace(now) //rule: producers are held to the speed of their followers
 	successor := l.reviewHandover(now)
 	if l.proposed != nil { //rule: one proposal at a time; off: false
 		l.checkProposal()

@@ -36,7 +36,6 @@ type Progress struct {
 	joinBegan   time.Duration // when joining was last set
 	advancedAt  time.Duration // when it last confirmed further records, or waited for its turn; see Queued
 	served      bool          // it was sent records, and has confirmed none since
-	speed       speed
 }
 
 // Leader is the leader's side of one partition in one leader epoch.
@@ -53,7 +52,6 @@ type Leader struct {
 	followers []*Progress
 	proposed  *cluster.ISRChange // may take effect until the partition epoch rises
 	handover  handover
-	pace      pace
 	slowDisk  bool
 }
 

@@ -43,7 +43,6 @@ type Answer struct {
 type Log interface {
 	Offsets() (logStart, highWatermark, logEnd int64)
 	EndOffsetForEpoch(epoch int32) (int32, int64)
-	Behind(offset int64) (bytes int64) // an estimate of the log from offset on
 	SetReplicatedEnd(end int64)
 	HoldAcks(on bool) (logEnd int64)
 	Cleaned() int64

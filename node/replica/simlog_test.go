@@ -97,8 +97,6 @@ func (l *listLog) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	}
 }
 
-func (l *listLog) Behind(offset int64) int64 { return l.end - offset }
-
 func (l *listLog) SetReplicatedEnd(end int64) {
 	l.replicatedEnd = end
 	if high := min(end, l.end); high > l.high {

@@ -30,8 +30,6 @@ func newStallWorld(t *testing.T, minISR int, replicas ...int32) *stallWorld {
 	return w
 }
 
-const plainRecordBytes = 1000
-
 // plainLog is a log of one epoch without content.
 type plainLog struct {
 	Log
@@ -41,7 +39,6 @@ type plainLog struct {
 func (l *plainLog) Offsets() (start, high, end int64)      { return 0, l.high, l.end }
 func (l *plainLog) EndOffsetForEpoch(int32) (int32, int64) { return 0, l.end }
 func (l *plainLog) SetReplicatedEnd(end int64)             { l.high = max(l.high, min(end, l.end)) }
-func (l *plainLog) Behind(offset int64) int64              { return (l.end - offset) * plainRecordBytes }
 func (l *plainLog) HoldAcks(bool) int64                    { return l.end }
 func (l *plainLog) Cleaned() int64                         { return 0 }
 func (l *plainLog) Purged() int64                          { return 0 }

@@ -124,18 +124,24 @@ func (p *partition) propose(change *cluster.ISRChange) {
 	}
 }
 
-// review acts on the leader's current state: it proposes ISR changes, fails appends below min.insync.replicas, paces producers
-// and answers pulls.
+// review acts on the leader's current state: it proposes ISR changes, fails appends below min.insync.replicas, and
+// answers pulls.
 func (p *partition) review(image *cluster.Image) {
 	p.propose(p.leader.Review(image, p.r.now()))
-	if paces := p.leader.Paces(); paces != p.paced.Load() { // A store for each pull would take the cache line from the event loops.
-		p.paced.Store(paces)
-	}
 	if p.leader.UnderMinISR() {
 		p.shard().FailWaiting(ErrISRShrank, func(a *engine.Append) bool { return a.RequireHighWatermark })
 	}
 	p.shard().SetTombstoneBound(p.leader.Marks().TombstoneBound)
 	p.offer()
+}
+
+// noteQueued tells the leader which pulls wait only for their turn on a link.
+func (p *partition) noteQueued() {
+	for _, s := range p.pending {
+		if s.unanswered && s.due { //rule: a pull that waits for its turn advances; off: false
+			p.leader.Follower(s.feed.from.NodeID).Queued(time.Duration(s.feed.carriedAt.Load()))
+		}
+	}
 }
 
 // LogMoved implements engine.Observer.

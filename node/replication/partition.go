@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -18,7 +17,6 @@ type partition struct {
 	id    model.ShardID
 	topic string
 	log   *shardLog
-	paced atomic.Bool // the leader's Paces, so that other appends need no lock
 
 	mu      sync.Mutex
 	state   cluster.Partition // the state that its current role is based on
@@ -58,9 +56,6 @@ func (l *shardLog) Offsets() (logStart, highWatermark, logEnd int64) {
 func (l *shardLog) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	return l.Current().EndOffsetForEpoch(epoch)
 }
-
-// Behind implements replica.Log.
-func (l *shardLog) Behind(offset int64) int64 { return l.Current().Reader().ArrivedBehind(offset) }
 
 // Cleaned implements replica.Log.
 func (l *shardLog) Cleaned() int64 { return l.Current().Cleaned() }

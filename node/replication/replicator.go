@@ -70,7 +70,6 @@ type Metrics struct {
 	UnencryptedBytes         atomic.Int64 // the part of SentBytes on links without TLS
 	ISRExpands, ISRShrinks   atomic.Int64 // of the partitions led here
 	Truncations, Resets      atomic.Int64
-	PacedBatches             atomic.Int64 // after which Delay has made their producer wait
 	Exits                    Exits
 	Confirmations            Confirmations
 	Compression              CompressionMetrics

@@ -18,7 +18,6 @@ const (
 	floodBatchBytes = 100_000
 	floodPause      = 50 * time.Millisecond // It offers 20 batches per second.
 	slowLinkBytes   = 500_000               // It carries 5 batches per second.
-	pacedBatches    = "replication_paced_batches_total"
 )
 
 // outrun is a topic whose leader is not the controller. Its two followers are no voters, so the quorum outlasts them.
@@ -97,22 +96,15 @@ func (o *outrun) smallestISR() int {
 	return smallest
 }
 
-func TestN191ProducerThatOutrunsBothFollowersIsSlowed(t *testing.T) { outrunBothFollowers(t, 1) }
-func TestN191ProducerWithoutAcksIsSlowedToo(t *testing.T)           { outrunBothFollowers(t, 0) }
-
-func outrunBothFollowers(t *testing.T, acks int16) {
+func TestN191ConsumersGoOnBesideAProducerThatOutrunsBothFollowers(t *testing.T) {
 	withFollowersToOutrun(t, 1, 1<<20, func(o *outrun) {
 		o.limitLinks(slowLinkBytes, o.followers...)
-		for range 20 {
-			o.flood(acks, 3*time.Second)
+		for range 4 {
+			before := o.conn.LogEnd(o.topic, 0)
+			o.between("the batches per second", o.flood(bt.Pick[int16](0, 1), 5*time.Second), 19, 21)
 			o.between("the size of the ISR", float64(o.smallestISR()), 2, 3)
+			o.between("the batches that consumers have got", float64(o.conn.LogEnd(o.topic, 0)-before), 10, 35)
 		}
-		o.between("the batches per second", o.flood(acks, 20*time.Second), 4, 6)
-		o.between("the batches that consumers cannot read yet", float64(o.logEnd()-o.conn.LogEnd(o.topic, 0)), 0, 35)
-
-		o.limitLinks(0, o.followers...)
-		o.flood(acks, 3*time.Second)
-		o.between("the batches per second on fast links", o.flood(acks, 2*time.Second), 19, 21)
 	})
 }
 
@@ -144,18 +136,18 @@ func spareOneFollower(t *testing.T, fault func(o *outrun)) {
 	withFollowersToOutrun(t, 1, 1<<20, func(o *outrun) {
 		fault(o)
 		o.between("the batches per second", o.flood(1, 10*time.Second), 19, 21)
-		o.sees("the ISR and the paced batches", "2 0", o.smallestISR(), o.sumOf(o.node, pacedBatches, ""))
+		o.sees("the ISR", "2", o.smallestISR())
 	})
 }
 
-func TestN192DeadFollowersEndThePacing(t *testing.T) {
+func TestN192NeededFollowerLeavesWhenItDies(t *testing.T) {
 	failBothFollowers(t, func(o *outrun, n *bt.Node) (end func()) {
 		o.kill(n)
 		return func() {}
 	})
 }
 
-func TestN192HungFollowersEndThePacing(t *testing.T) {
+func TestN192NeededFollowerLeavesWhenItHangs(t *testing.T) {
 	failBothFollowers(t, func(o *outrun, n *bt.Node) (end func()) { return hang(n, folderOf(o.topic, 0)) })
 }
 
@@ -163,13 +155,11 @@ func failBothFollowers(t *testing.T, fault func(*outrun, *bt.Node) (end func()))
 	withFollowersToOutrun(t, 1, 1<<20, func(o *outrun) {
 		o.limitLinks(slowLinkBytes, o.followers...)
 		o.flood(1, 10*time.Second)
-		o.between("the paced batches", o.sumOf(o.node, pacedBatches, ""), 1, 200)
 
 		for _, n := range o.followers {
 			defer fault(o, n)()
 		}
-		o.between("the batches per second until that is known", o.flood(1, 10*time.Second), 2, 21)
-		o.between("the batches per second after that", o.flood(1, 2*time.Second), 19, 21)
+		o.between("the batches per second", o.flood(1, 12*time.Second), 19, 21)
 		o.sees("the ISR", "1", o.smallestISR())
 	})
 }
