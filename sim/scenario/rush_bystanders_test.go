@@ -70,7 +70,7 @@ func (r *rush) besideCrowd(t *crowdedTopic, end int64) []func() {
 	}
 	light := r.newWaiter("a light producer with acks=1 of "+what, l.appended())
 	safe := r.newWaiter("a light producer with acks=all of "+what, unbounded)
-	consumer := r.newWaiter("the next records of a consumer of "+what, stepTime+l.committed(t.replicas)+l.fetched())
+	consumer := r.newWaiter("the next records of a consumer of "+what, stepTime+l.committed(t.replicas)+l.fetched()/2)
 
 	return []func(){
 		func() { r.produceLightly(light, t.Topic, 1, bt.Pick(100, 4000)) },

@@ -44,8 +44,9 @@ type floodLoad struct {
 
 // replayLoad is consumers that each read a partition of history again and again.
 type replayLoad struct {
-	consumers, batchBytes, fetchBytes int
-	taken                             int // bytes of records, during the rush
+	consumers, batchBytes     int
+	fetchBytes, responseBytes int // the limits of a partition and of a response
+	taken                     int // bytes of records, during the rush
 }
 
 func (r *rush) drawCrowded() {
@@ -66,6 +67,7 @@ func (r *rush) drawCrowded() {
 
 func (r *rush) drawReplays() {
 	r.replay = replayLoad{consumers: 2, batchBytes: bt.Pick(16_000, 1_000_000), fetchBytes: bt.Pick(50_000, unitBytes, unitBytes, 10<<20)}
+	r.replay.responseBytes = bt.Pick(r.replay.fetchBytes, 50<<20)
 	if r.limits.realThresholds {
 		r.replay.consumers = bt.Pick(2, 6)
 		if len(r.crowded) == 0 { // With more, a follower's share of the link would not carry a unit within replica.lag.time.max.ms.
@@ -186,24 +188,27 @@ func (r *rush) prepareReplays() (clients []func()) {
 		w := r.newWaiter("a heavy replay", l.fetched()*time.Duration(largest)/unitBytes)
 		for p := range int32(load.consumers) {
 			// Together they could process twice what the link carries.
-			clients = append(clients, func() { r.readAgain(w, topic, p, end, load.fetchBytes, 2*l.frontLink/load.consumers, &load.taken) })
+			clients = append(clients, func() { r.readAgain(w, topic, p, end, load, 2*l.frontLink/load.consumers) })
 		}
 	}
 
-	topic, end := r.newHistory(1, 100_000)
+	ordinary := &replayLoad{consumers: 1, batchBytes: 100_000, fetchBytes: unitBytes, responseBytes: 50 << 20}
+	topic, end := r.newHistory(1, ordinary.batchBytes)
 	w := r.newWaiter("an ordinary replay", l.fetched())
 	time.Sleep(12 * time.Second) // The compressor of an idle node looks for work every 10 s.
-	return append(clients, func() { r.readAgain(w, topic, 0, end, unitBytes, unitBytes/2, new(int)) })
+	return append(clients, func() { r.readAgain(w, topic, 0, end, ordinary, unitBytes/2) })
 }
 
 // readAgain replays a partition for as long as the rush lasts, and processes its records at some speed.
-func (r *rush) readAgain(w *waiter, topic bt.Topic, partition int32, end int64, fetchBytes, bytesPerSecond int, taken *int) {
+func (r *rush) readAgain(w *waiter, topic bt.Topic, partition int32, end int64, load *replayLoad, bytesPerSecond int) {
 	conn := r.dial()
 	for offset := int64(0); r.lasts(); {
 		asked := kernel.Now()
 		next := offset
 		for next == offset {
-			part := conn.FetchParts(bt.FetchRequest(12, 500, topic, bt.FetchFrom{Partition: partition, Offset: offset, BytesMax: int32(fetchBytes)}))[0]
+			req := bt.FetchRequest(12, 500, topic, bt.FetchFrom{Partition: partition, Offset: offset, BytesMax: int32(load.fetchBytes)})
+			req.MaxBytes = int32(load.responseBytes)
+			part := conn.FetchParts(req)[0]
 			if !r.succeeds(w.what, part.ErrorCode) {
 				return
 			}
@@ -212,7 +217,7 @@ func (r *rush) readAgain(w *waiter, topic bt.Topic, partition int32, end int64, 
 		w.served(asked)
 
 		read := int(next-offset) * historyRecordBytes
-		*taken += read
+		load.taken += read
 		offset = next % end
 		time.Sleep(min(asked+timeFor(read, bytesPerSecond), r.began+rushTime) - kernel.Now())
 	}
@@ -243,23 +248,25 @@ func (r *rush) judgeHeavyWork() {
 		}
 	}
 	// A client with a small window leaves the link idle for its round trips.
-	windowed := func(bytes int) int {
-		return int(float64(bytes) / (4*l.delay + boundOf(roundTrip, replicated, fsyncedEach)).Seconds())
-	}
+	windowed := func(bytes int, roundTrip time.Duration) int { return int(float64(bytes) / roundTrip.Seconds()) }
 
 	if load := r.replay; load.consumers > 0 {
-		wanted := min(2*l.frontLink, windowed(load.consumers*load.fetchBytes))
+		wanted := min(2*l.frontLink, windowed(load.consumers*load.fetchBytes, l.asked()))
 		judge("the replay", load.taken, wanted, l.busiest([]*kernel.FairLink{&front.Out}))
 	}
 
 	for _, t := range r.crowded {
 		links, disks := []*kernel.FairLink{&front.In}, []*bt.Node{r.front}
 		if f := t.flood; f.producers > 0 {
-			if f.acks == -1 && t.replicas > 1 {
-				links = append(links, &front.Out, &r.others[0].Host().In)
-				disks = append(disks, r.others[0])
+			roundTrip := l.appended()
+			if f.acks == -1 {
+				roundTrip = l.committed(t.replicas)
+				for _, follower := range r.others[:t.replicas-1] {
+					links = append(links, &front.Out, &follower.Host().In)
+					disks = append(disks, follower)
+				}
 			}
-			wanted := min(f.offered, windowed(f.producers*min(f.inFlight, 1000)*f.batchBytes))
+			wanted := min(f.offered, windowed(f.producers*min(f.inFlight, 1<<20)*f.batchBytes, roundTrip))
 			judge(fmt.Sprint("a flood with acks=", f.acks), f.taken, wanted, l.busiest(links, disks...))
 		}
 

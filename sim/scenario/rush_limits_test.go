@@ -111,9 +111,10 @@ func timeFor(bytes, bytesPerSecond int) time.Duration {
 	return time.Duration(bytes) * time.Second / time.Duration(bytesPerSecond)
 }
 
-// frontShare is the least rate of one connection of the front. Each follower has one for recent records, and one for a backlog.
+// frontShare is the least rate of one connection of the front. Each follower has one for recent records, and one for a backlog. The
+// ordinary replay counts as one more, and so do all light clients together.
 func (l *limits) frontShare() int {
-	return l.frontLink / (1 + max(l.producers, l.consumers+2*l.followers+l.moves))
+	return l.frontLink / (2 + max(l.producers, l.consumers+2*l.followers+l.moves))
 }
 
 // peerShare is the least rate of one connection between two nodes.
@@ -133,7 +134,7 @@ func (l *limits) fsync(bytesPerSecond int) time.Duration {
 
 // asked bounds a small request that the front answers from its memory.
 func (l *limits) asked() time.Duration {
-	hop := l.delay + timeFor(2*kernel.SlowSegmentBytes, l.frontShare()) // Any frame may be split in two.
+	hop := l.delay + timeFor(3*kernel.SlowSegmentBytes, l.frontShare()) // A frame may be split in two, and follow another.
 	return boundOf(roundTrip) + 2*hop
 }
 
@@ -146,7 +147,8 @@ func (l *limits) appended() time.Duration {
 	return bound
 }
 
-// committed bounds one with acks=all. It may just miss a round of replication, which has a unit of every heavy stream.
+// committed bounds one with acks=all. A round of replication has a unit of every heavy stream. The record may just miss one, and gets
+// one to spare.
 func (l *limits) committed(replicas int) time.Duration {
 	if replicas == 1 {
 		return l.appended() + l.fsync(l.frontDisk)
@@ -156,7 +158,7 @@ func (l *limits) committed(replicas int) time.Duration {
 	if l.flushes {
 		round += l.fsync(l.otherDisks) + timeFor(l.copiedStreams*unitBytes, l.otherDisks)
 	}
-	return l.appended() + boundOf(replicated, fsyncedEach) + 2*round
+	return l.appended() + boundOf(replicated, fsyncedEach) + 3*round
 }
 
 func (l *limits) peerHop() time.Duration {
@@ -169,9 +171,10 @@ func (l *limits) command() time.Duration {
 	return boundOf(roundTrip, raftCommand, raftCommand) + time.Duration(hops)*l.peerHop() + time.Duration(operations)*l.diskTurn(l.otherDisks)
 }
 
-// fetched bounds a Fetch of a unit, or the gap between two of less. The reader may just miss a turn of all others.
+// fetched bounds a Fetch of a unit, or the gap between two of less. The reader may just miss a turn of all others, and a cold
+// read takes turns with the group commits.
 func (l *limits) fetched() time.Duration {
-	return l.asked() + 2*timeFor(unitBytes, l.frontShare())
+	return l.asked() + 2*timeFor(unitBytes, l.frontShare()) + l.fsync(l.frontDisk)
 }
 
 // busiest returns the largest part of the rush for which one of some links, or a disk of some nodes, has been at work.

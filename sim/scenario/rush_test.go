@@ -49,6 +49,7 @@ type rush struct {
 type waiter struct {
 	what           string
 	bound, longest time.Duration
+	since          time.Duration // when the longest began
 }
 
 // unbounded is the bound of a client that waits behind a backlog of its own partition.
@@ -178,11 +179,15 @@ func (r *rush) newWaiter(what string, bound time.Duration) *waiter {
 }
 
 // served notes the end of a wait.
-func (w *waiter) served(since time.Duration) { w.longest = max(w.longest, kernel.Now()-since) }
+func (w *waiter) served(since time.Duration) {
+	if waited := kernel.Now() - since; waited > w.longest {
+		w.longest, w.since = waited, since
+	}
+}
 
 func (r *rush) report() {
 	for _, w := range r.waiters {
-		bt.Note("rush: %s waited %v of %v", w.what, w.longest, w.bound)
+		bt.Note("rush: %s waited %v of %v, from %v on", w.what, w.longest, w.bound, w.since)
 		if w.longest > w.bound {
 			r.find("%s waited %v, and the links and disks explain %v", w.what, w.longest.Round(time.Millisecond), w.bound.Round(time.Millisecond))
 		}
