@@ -187,6 +187,7 @@ func (c caller) redact(n *diagnosis.Node) {
 		hide(&t.Name)
 	}
 
+	n.Outrun = slices.DeleteFunc(n.Outrun, func(topic string) bool { return !c.sees(acl.Topic, topic) })
 	for i := range n.Rejoins {
 		if r := &n.Rejoins[i]; !c.sees(acl.Group, escape.ParseID(r.Group)) {
 			r.Group = diagnosis.Others

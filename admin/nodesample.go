@@ -60,6 +60,7 @@ func (v *view) sampleSince(before *baseline) diagnosis.Node {
 		Admission:   v.admissionSince(before.admission),
 		Rejoins:     v.rejoinSamples(),
 		Followers:   v.followersSince(before.followers),
+		Outrun:      v.outrunTopics(),
 		Space:       v.Capacity.Disks(),
 	}
 	for i := range min(len(n.Loops), len(before.loops)) { // MQTT's loops come last, and may start at any time.
@@ -178,6 +179,14 @@ func (v *view) followersSince(before map[int32]*diagnosis.Follower) (followers [
 		followers = append(followers, *f)
 	}
 	return followers
+}
+
+func (v *view) outrunTopics() (topics []string) {
+	for _, b := range v.Backlogs() {
+		topics = append(topics, b.Topic)
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
 }
 
 // microsecond is a microsecond in seconds.

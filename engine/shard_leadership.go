@@ -19,6 +19,7 @@ type role struct {
 	observer        atomic.Pointer[Observer]
 	successor       atomic.Pointer[Shard] // the shard's copy in the directory that it was moved to
 	holdAcks        bool                  // see HoldAcks
+	stopsAppends    bool                  // see StopAppends
 }
 
 // Observer watches a shard's log for replication.
@@ -131,6 +132,11 @@ func (sh *Shard) holdAcksLocked(d *deliverer, on bool) {
 	sh.holdAcks = on
 }
 
+// StopAppends makes a leader that is about to leave refuse producers with ErrNotLeader, for good. It does not block.
+func (sh *Shard) StopAppends() {
+	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.stopsAppends = true })
+}
+
 // SetObserver replaces the observer; nil removes it.
 func (sh *Shard) SetObserver(o Observer) {
 	boxed := &o
@@ -205,6 +211,7 @@ func (sh *Shard) handOver(to *Shard) {
 	to.unrepairable.Store(sh.unrepairable.Load())
 	to.gapsEnd.Store(sh.gapsEnd.Load())
 	to.holdAcks = sh.holdAcks
+	to.stopsAppends = sh.stopsAppends
 	to.waiting = sh.waiting
 	sh.waiting = nil
 	to.holds = sh.holds

@@ -61,7 +61,7 @@ func (sh *Shard) refusalLocked() error {
 // duplicate joins the bundle without bytes. A Mirrored append, which is a copy from another cluster, skips the producer checks but must
 // begin at the shard's next offset.
 func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
-	if sh.following.Load() {
+	if sh.following.Load() || sh.stopsAppends {
 		return ErrNotLeader
 	}
 	if err := sh.refusalLocked(); err != nil {

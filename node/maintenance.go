@@ -46,7 +46,7 @@ func (n *Node) AllMaintenance(ctx context.Context) map[int32]Maintenance {
 		}
 		m := Maintenance{Dependents: image.Dependents(b.NodeID)}
 		if !b.Fenced {
-			m.Obstacle = errorText(cmp.Or(stale, n.checkSpared(b.NodeID, staying), n.checkHandedOver(b.NodeID)))
+			m.Obstacle = errorText(cmp.Or(stale, n.checkSpared(ctx, b.NodeID, staying), n.checkHandedOver(b.NodeID)))
 		}
 		all[b.NodeID] = m
 	}

@@ -249,10 +249,14 @@ func (n *Node) Disconnected() error {
 	return nil
 }
 
+func (n *Node) handsOver() bool {
+	return n.Replication != nil && n.Config.Cluster.ControlledShutdown && n.Disconnected() == nil
+}
+
 // Leave begins a clean stop by handing Raft and partition leadership to other brokers, and its vote to a learner. It reports
 // whether the partitions were handed over.
 func (n *Node) Leave(ctx context.Context) bool {
-	if n.Replication == nil || !n.Config.Cluster.ControlledShutdown || n.Disconnected() != nil {
+	if !n.handsOver() {
 		return false
 	}
 

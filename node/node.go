@@ -114,6 +114,7 @@ func New(o Options) *Node {
 	limitQuery.Answer(n.RPC, n.answerLimit)
 	roomQuery.Answer(n.RPC, n.answerRoom)
 	unservedQuery.Answer(n.RPC, n.answerUnserved)
+	backlogsQuery.Answer(n.RPC, n.answerBacklogs)
 	o.Cluster.OnChange(n.onChange)
 	n.Repair.Start()
 	n.Capacity = capacity.New(capacity.Options{Config: o.Config, Clustered: n.Clustered(), Dirs: o.Dirs, RPC: n.RPC, Image: n.Image,

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/internal/sleep"
+	"millrace/meta/cluster"
 	"millrace/node/rpc"
 )
 
@@ -87,7 +88,7 @@ func (n *Node) checkStop(ctx context.Context, staying []int32) error {
 	if err := n.confirmState(ctx); err != nil {
 		return err
 	}
-	return n.checkSpared(n.ID, staying)
+	return n.checkSpared(ctx, n.ID, staying)
 }
 
 // confirmState returns once this node's cluster state is current.
@@ -101,7 +102,7 @@ func (n *Node) confirmState(ctx context.Context) error {
 }
 
 // checkSpared returns an error unless the quorum and the partitions can do without a node, given the nodes that are staying.
-func (n *Node) checkSpared(id int32, staying []int32) error {
+func (n *Node) checkSpared(ctx context.Context, id int32, staying []int32) error {
 	voters, left, votes := 0, 0, false
 	for _, m := range n.Raft.Members() {
 		if m.Voter {
@@ -114,5 +115,16 @@ func (n *Node) checkSpared(id int32, staying []int32) error {
 	if votes && voters > 2 && left <= voters/2 {
 		return fmt.Errorf("only %d of the %d voters would be left", left, voters)
 	}
-	return n.Image().CheckStop(id, staying)
+
+	all := n.AllBacklogs(ctx)
+	image := n.Image()
+	outrun := map[*cluster.Partition]bool{}
+	for _, backlogs := range all {
+		for _, b := range backlogs {
+			if topic := image.TopicByName([]byte(b.Topic)); topic != nil {
+				outrun[topic.Partition(b.Partition)] = true
+			}
+		}
+	}
+	return image.CheckStop(id, staying, outrun)
 }

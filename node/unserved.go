@@ -19,7 +19,7 @@ import (
 const (
 	unservedQuery rpc.Query[struct{}, []UnservedPartition] = "node.unserved"
 
-	unservedTimeout = 500 * time.Millisecond
+	reportTimeout = 500 * time.Millisecond
 	// unservedCausesMax limits the causes in a node's list, since a lost directory has thousands of partitions.
 	unservedCausesMax = 5
 )
@@ -79,16 +79,21 @@ func (n *Node) UnservedFault() error {
 
 // AllUnserved returns Unserved of each live node that answers in time.
 func (n *Node) AllUnserved(ctx context.Context) map[int32][]UnservedPartition {
+	return askAll(ctx, n, unservedQuery, n.Unserved())
+}
+
+// askAll returns the node's own report, and that of each other live node that answers in time.
+func askAll[R any](ctx context.Context, n *Node, query rpc.Query[struct{}, R], own R) map[int32]R {
 	var mu sync.Mutex
-	all := map[int32][]UnservedPartition{n.ID: n.Unserved()}
-	askEach(ctx, unservedTimeout, n.Image().Brokers(), func(ctx context.Context, _ int, b *cluster.Broker) {
+	all := map[int32]R{n.ID: own}
+	askEach(ctx, reportTimeout, n.Image().Brokers(), func(ctx context.Context, _ int, b *cluster.Broker) {
 		if b.NodeID == n.ID || !n.canAsk(b) {
 			return
 		}
-		if list, err := unservedQuery.Ask(ctx, n.RPC, b.NodeID, struct{}{}); err == nil {
+		if report, err := query.Ask(ctx, n.RPC, b.NodeID, struct{}{}); err == nil {
 			mu.Lock()
 			defer mu.Unlock()
-			all[b.NodeID] = list
+			all[b.NodeID] = report
 		}
 	})
 	return all

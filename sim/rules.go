@@ -123,6 +123,11 @@ var rules = append([]rule{
 
 	// Load.
 	{"a needed follower stays while it advances", script("TestRush")},
+	{"a stop waits for a backlog", script("TestN200StopKeepsABacklogAndServesOtherPartitions")},
+	{"a backlog stops growing before a stop", script("TestN200StopKeepsABacklogAndServesOtherPartitions")},
+	{"a stop waits for no follower that hangs", script("TestN200StopWaitsForNoFollowerThatHangs")},
+	{"a full leader stays until its backlog is copied", script("TestN202DiskThatAFloodHasFilledIsFreedUnaided")},
+	{"an outrun follower spares no node", script("TestN201BacklogDelaysAPatientStopAndNoRollingRestart")},
 	{"a pull that waits for its turn advances", script("TestN191BurstOnManyPartitionsLeavesTheMinimumInSync")},
 
 	// Sick nodes.

@@ -439,7 +439,8 @@ func (b *Broker) ClusterID() string { return b.meta.ClusterID() }
 // the caller must then close it.
 func (b *Broker) AwaitTurn() { b.node.AwaitTurn() }
 
-// Close stops the broker. A cluster member first hands over the partitions that it leads. The broker then stops accepting
+// Close stops the broker. A cluster member first lets its followers catch up, and hands over the partitions that it leads.
+// The broker then stops accepting
 // connections and requests, sends the pending responses, uploads the tiered records that no other replica will upload, and
 // fsyncs and closes its files. ctx limits only the wait for clients, not the uploads or the closing of files.
 func (b *Broker) Close(ctx context.Context) error {
@@ -449,6 +450,9 @@ func (b *Broker) Close(ctx context.Context) error {
 	began, backsUp := time.Now(), wasReady && b.objects.bucket != nil
 	if backsUp {
 		b.backUpBeforeLeaving()
+	}
+	if wasReady {
+		b.node.AwaitBacklogs(ctx)
 	}
 	if b.mqtt != nil {
 		b.mqtt.Drain(ctx)

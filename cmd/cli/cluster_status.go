@@ -270,6 +270,7 @@ func readStatus(ctx context.Context, s *remote.Session) (*clusterStatus, error) 
 	c.adviseOnMaintenance()
 	c.adviseOnDirectories()
 	c.adviseOnPlacement(v)
+	adviseOnBacklogs(ctx, s, c)
 	adviseOnThrottles(ctx, s, c, v)
 	adviseOnEncryption(ctx, s, c)
 	if c.Store != nil { // still healthy: a rolling restart must not wait for the store

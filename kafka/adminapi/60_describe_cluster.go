@@ -35,6 +35,7 @@ const (
 	TagMaintenance = 10_004 // node.Node.AllMaintenance
 	TagHealing     = 10_005 // healing.Service.Status, under the id of the controller
 	TagPins        = 10_006 // the pinned partitions by topic, under the id of the node that answers
+	TagBacklogs    = 10_007 // node.Node.AllBacklogs
 )
 
 // TagAdminEndpoint is a private tag of a request that asks for node.Options.AdminURL. The response holds it as JSON under the same
@@ -97,6 +98,8 @@ func (s *Service) clusterReport(tag uint32) func() any {
 		return func() any { return s.node.Health.AllFindings() }
 	case TagUnserved:
 		return func() any { return s.node.AllUnserved(context.Background()) }
+	case TagBacklogs:
+		return func() any { return s.node.AllBacklogs(context.Background()) }
 	case TagRooms:
 		return func() any { return s.node.Rooms(context.Background()) }
 	case TagMaintenance:

@@ -19,11 +19,15 @@ func (i *Image) CheckCaughtUp(id int32) error {
 
 // CheckStop returns an error if a partition would fall below min.insync.replicas, or go offline, when a broker stops and only
 // the brokers in staying remain. A partition whose minimum is its replication factor cannot spare any broker, so it is enough
-// that all its other replicas are in sync.
-func (i *Image) CheckStop(id int32, staying []int32) error {
+// that all its other replicas are in sync. In the partitions of outrun, the followers lag so far that only the leader counts as in sync.
+func (i *Image) CheckStop(id int32, staying []int32, outrun map[*Partition]bool) error {
 	count, first := i.partitionsWhere(func(p *Partition, minISR MinISR) bool {
 		needed := min(minISR.Of(p), p.ReplicationFactor()-1)
-		return slices.Contains(p.ISR, id) && len(within(p.ISR, staying)) < needed
+		inSync := p.ISR
+		if outrun[p] {
+			inSync = []int32{p.Leader} //rule: an outrun follower spares no node
+		}
+		return slices.Contains(p.ISR, id) && len(within(inSync, staying)) < needed
 	})
 	if count > 0 {
 		return fmt.Errorf("%d of its partitions would have too few replicas in sync, such as %s", count, first)

@@ -9,7 +9,7 @@ func TestCheckStop(t *testing.T) {
 		if fenced != nil {
 			m.fence(fenced...)
 		}
-		if err := m.Image().CheckStop(1, staying); (err == nil) != want {
+		if err := m.Image().CheckStop(1, staying, nil); (err == nil) != want {
 			t.Errorf("minimum %d of %v, fenced %v, staying %v: %v", minISR, replicas, fenced, staying, err)
 		}
 	}
@@ -26,6 +26,20 @@ func TestCheckStop(t *testing.T) {
 	f(2, []int32{1}, nil, nil, true)
 	f(3, three, nil, others, true)
 	f(3, three, []int32{3}, others, false)
+}
+
+func TestFollowerThatIsOutrunSparesNoLeader(t *testing.T) {
+	image := withPartition(t, 2, 1, 2).Image()
+	outrun := map[*Partition]bool{}
+	for topic := range image.Topics {
+		outrun[topic.Partition(0)] = true
+	}
+	if image.CheckStop(1, []int32{2}, outrun) == nil {
+		t.Error("the leader may stop")
+	}
+	if err := image.CheckStop(2, []int32{1}, outrun); err != nil {
+		t.Errorf("the follower may not stop: %v", err)
+	}
 }
 
 func TestCheckCaughtUp(t *testing.T) {

@@ -8,6 +8,9 @@ import (
 // Below min.insync.replicas the high watermark stands, and with it all consumers and retention. Only a failure may lead there, never load:
 // a follower that the minimum needs stays in the ISR for as long as it advances, however far behind it is. No producer is slowed for it.
 
+// BacklogLag is the lag from which a follower that keeps copying counts as outrun, and the silence after which it no longer does.
+const BacklogLag = 5 * time.Second
+
 // Queued notes that a follower's pull waits for its turn on a link that carried records at the given time. That counts as an advance:
 // with many partitions, a round of a link can take longer than replica.lag.time.max.ms. It does not count for a follower that asks again
 // for what it was served.
@@ -48,4 +51,25 @@ func (l *Leader) ahead(f *Progress, now time.Duration) (count int) {
 func (l *Leader) needed(f *Progress, now time.Duration) bool {
 	followersMin := min(l.minISR.Of(&l.state), l.state.ReplicationFactor()) - 1
 	return l.advances(f, now) && l.ahead(f, now) < followersMin
+}
+
+// Backlog returns a follower that still copies, but lacks what was appended a time ago. It must be needed, or the furthest in sync.
+func (l *Leader) Backlog(now, lag time.Duration) *Progress {
+	for _, f := range l.followers {
+		if l.copiesBacklog(f, now, lag) && (l.needed(f, now) || l.ahead(f, now) == 0) {
+			return f
+		}
+	}
+	return nil
+}
+
+// CopiesBacklog reports whether any in-sync follower is still on its way to the log end.
+func (l *Leader) CopiesBacklog(now time.Duration) bool {
+	return slices.ContainsFunc(l.followers, func(f *Progress) bool { return l.copiesBacklog(f, now, 0) })
+}
+
+func (l *Leader) copiesBacklog(f *Progress, now, lag time.Duration) bool {
+	_, _, end := l.log.Offsets()
+	copies := f.Connected && now-max(f.CaughtUp, f.advancedAt) <= BacklogLag //rule: a stop waits for no follower that hangs; off: true
+	return copies && f.LogEnd < end && now-f.CaughtUp >= lag && slices.Contains(l.state.ISR, f.NodeID)
 }

@@ -36,6 +36,9 @@ func (l *Leader) Drained() bool {
 	return timedOut || l.confirmed() >= h.barrier //rule: handover drains; off: true
 }
 
+// Unconfirmed returns how many records an in-sync follower lacks, which it would discard as the next leader.
+func (l *Leader) Unconfirmed() int64 { return max(l.ReadLimit()-l.confirmed(), 0) }
+
 // ReadLimit returns the offset below which records go to followers.
 func (l *Leader) ReadLimit() int64 {
 	_, _, end := l.log.Offsets()
@@ -51,8 +54,8 @@ func (l *Leader) reviewHandover(now time.Duration) int32 {
 	h := &l.handover
 	// The cluster state names a successor for a preferred leader election, a reassignment or maintenance.
 	successor := l.successor
-	if f := l.Follower(successor); f != nil && l.lags(f, now) {
-		// It is in the ISR only because it is needed there, and would discard its whole backlog of acks=1 records.
+	if f := l.Follower(successor); f != nil && now-f.CaughtUp > BacklogLag {
+		// It would discard its whole backlog of acks=1 records.
 		successor = cluster.NoLeader //rule: no handover to a follower that lags
 	}
 	if heir := l.heir(); heir != cluster.NoLeader {

@@ -78,6 +78,9 @@ func (p *partition) checkFault(image *cluster.Image) {
 	switch {
 	case p.fault.resigned && damaged && p.state.Leader != cluster.NoLeader:
 		p.recopy()
+	case p.isFull() && p.leader != nil &&
+		p.leader.CopiesBacklog(r.now()): //rule: a full leader stays until its backlog is copied; off: false
+		// Its successor would discard the rest, and the full disk keeps that from growing.
 	case p.staysFull(): //rule: a full leader stays if no replica has room; off: false
 		p.askForRoom()
 	case !p.fault.resigned && (damaged || eligible) && image.CanResign(&p.state, self):

@@ -17,6 +17,7 @@ type leading struct {
 	leader   *replica.Leader    // nil while this broker does not lead
 	pending  []*pendingPull     // one for each connected follower
 	proposal *cluster.ISRChange // the pending change, also in Replicator.proposals
+	emptying bool               // it takes no appends, so that its followers can finish before a stop
 }
 
 // pendingPull holds the last pull of one follower. The partition's lock guards it.

@@ -1,11 +1,13 @@
 package replication
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/node/replica"
 )
 
 // Follower is a leader's view of one follower.
@@ -45,6 +47,31 @@ func (r *Replicator) Followers(id model.ShardID) (followers []Follower, leads bo
 		followers = append(followers, out)
 	}
 	return followers, true
+}
+
+// Backlog is what a follower has yet to copy of a partition whose producers outrun it. It stays in the ISR, but could not replace its leader.
+type Backlog struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	Follower  int32   `json:"follower"`
+	Records   int64   `json:"records"`
+	Seconds   float64 `json:"seconds"` // The age of the oldest of them.
+}
+
+// Backlogs lists those of the partitions that this broker leads, the oldest first.
+func (r *Replicator) Backlogs() (all []Backlog) {
+	now := r.now()
+	r.eachPartition(func(p *partition) {
+		if p.leader == nil {
+			return
+		}
+		if f := p.leader.Backlog(now, replica.BacklogLag); f != nil {
+			_, _, end := p.log.Offsets()
+			all = append(all, Backlog{p.topic, p.id.Partition, f.NodeID, end - f.LogEnd, (now - f.CaughtUp).Seconds()})
+		}
+	})
+	slices.SortFunc(all, func(a, b Backlog) int { return cmp.Compare(b.Seconds, a.Seconds) })
+	return all
 }
 
 // Undisputed reports whether no other broker can have become the leader of a partition: every eligible replica still pulls

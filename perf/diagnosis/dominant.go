@@ -208,7 +208,52 @@ func (a *analysis) dominantClient(k key, d *dominance) Finding {
 		f.Text += ", mainly to topic " + byRate(d.topics)[0]
 	}
 	f.Text += "."
+	return a.withQuota(f, k, d)
+}
 
+// outrunningClients names the largest producer of each topic whose followers fall behind, unless it has a finding already.
+func (a *analysis) outrunningClients() (found []Finding) {
+	named := map[key]bool{}
+	for _, f := range a.dominantClients() {
+		named[f.key] = true
+	}
+
+	for _, n := range a.measured {
+		for _, topic := range n.Outrun {
+			senders := largestFirst(n.sendersTo(topic))
+			if len(senders) == 0 || named[senders[0].key] {
+				continue
+			}
+			s := senders[0]
+			named[s.key] = true
+			f := Finding{
+				Cause: DominantClient, Nodes: []int32{n.ID}, severity: 1, key: s.key,
+				Subject: fmt.Sprintf("%s, which outruns the followers of topic %s", s.key.client, topic),
+				Text: sentence("%s sends %s to topic %s on %s, whose followers fall behind. Its consumers lag, it grows beyond "+
+					"retention.bytes, and a failure of the leader loses what was acknowledged with acks=1.",
+					s.key.client, byteRate(n.rate(s.amount)), topic, a.name(n.ID)),
+				Advice: "Let it use acks=all, or give it a quota that the followers can keep up with.",
+			}
+			found = append(found, a.withQuota(f, s.key, &dominance{peakNode: n, peak: s}))
+		}
+	}
+	return found
+}
+
+// sendersTo returns a node's producers with their bytes to one topic.
+func (n *Node) sendersTo(topic string) (senders []sender) {
+	for _, s := range n.byteSenders() {
+		i := slices.IndexFunc(s.client.Flows, func(f Flow) bool { return f.Topic == topic })
+		if i >= 0 && (s.key.topic == "" || s.key.topic == topic) {
+			s.amount = s.client.Flows[i].ProducedBytes
+			senders = append(senders, s)
+		}
+	}
+	return senders
+}
+
+// withQuota completes a finding about a sender by where it is, and by the command that limits it.
+func (a *analysis) withQuota(f Finding, k key, d *dominance) Finding {
 	if k.topic != "" && a.producesElsewhere(k) {
 		f.Advice = "Unless it needs that rate, give it a client.id of its own and then a quota. Other producers have the same id now, " +
 			"and would share that quota."

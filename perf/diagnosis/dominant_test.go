@@ -113,3 +113,12 @@ func TestNoClientIsBlamedWithoutCause(t *testing.T) {
 	check(t, "cpu", "", saturatedBy(light, producer("main", "orders", 30), replay))
 	check(t, "cpu", "", saturatedBy(light, producer("main", "orders", 10)))
 }
+
+func TestProducerThatOutrunsItsFollowersIsNamed(t *testing.T) {
+	outrun := func(n []Node) {
+		n[0].Outrun = []string{"archive"}
+		n[0].Clients = []Client{producer("shop", "orders", 50), producer("audit", "archive", 0.1), producer("backfill", "archive", 8)}
+	}
+	check(t, "dominant_client", `Client "backfill" of user bob sends 8.0 MB/s to topic archive on node 1, whose followers fall behind`, outrun)
+	check(t, "dominant_client", "[millrace quota set --user bob --client-id backfill producer_byte_rate=4000KB]", outrun)
+}

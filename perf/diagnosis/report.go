@@ -148,6 +148,7 @@ func DiagnoseNamed(s Sample, names map[int32]string) Report {
 	a.add(true, a.loops())
 	a.add(true, a.dominantClients())
 	a.add(true, a.disks())
+	a.add(true, a.outrunningClients())
 	a.add(true, a.slowFollowers())
 	a.add(true, minorQuotas)
 	a.add(true, a.troubledGroups(GrowingLag))

@@ -55,6 +55,7 @@ type Node struct {
 	Admission   Admission   `json:"admission"`
 	Rejoins     []Rejoin    `json:"rejoins,omitempty"`
 	Followers   []Follower  `json:"followers,omitempty"`
+	Outrun      []string    `json:"outrun,omitempty"`  // The topics whose followers fall behind although they keep copying.
 	Clients     []Client    `json:"clients,omitempty"` // All that were active or throttled.
 	Topics      []Topic     `json:"topics,omitempty"`  // All that clients wrote or read here.
 

@@ -147,6 +147,7 @@ var kinds = []kind{
 	{message: "raft leader steps down: a write hangs", here: outage},
 	{message: "raft", details: regexp.MustCompile(`quorum is not active|pending configuration changes`), anywhere: outage},
 	{message: "stopping without a handover", anywhere: outage},
+	{message: "the stop leaves records that an in-sync follower lacks", anywhere: outage},
 	{message: "stopping although the cluster needs this node", anywhere: outage},
 	{message: "partitions without another in-sync replica are offline", here: outage},
 	{message: "clients were cut off", here: outage},

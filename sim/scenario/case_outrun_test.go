@@ -4,10 +4,14 @@ package scenario
 
 import (
 	"crypto/rand"
+	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/test/brokertest"
@@ -28,14 +32,14 @@ type outrun struct {
 	batch     *bt.Batch
 }
 
-func withFollowersToOutrun(t *testing.T, partitions, answerBytes int, script func(o *outrun)) {
+func withFollowersToOutrun(t *testing.T, partitions, answerBytes int, script func(o *outrun), settings ...string) {
 	exactly(t, 5, func(e *exact) {
 		e.troubled = true
 		for _, n := range e.Nodes {
 			n.Thresholds.AnswerBytes = answerBytes
 		}
 		// Links that are slow enough for a quick test would also make the leader count as sick, and hand over.
-		e.begin("replica.lag.time.max.ms=6000", "millrace.stall.failover.enable=false")
+		e.begin(append([]string{"replica.lag.time.max.ms=6000", "millrace.stall.failover.enable=false"}, settings...)...)
 		value := make([]byte, floodBatchBytes)
 		_, _ = rand.Read(value) // It never fails.
 		o := &outrun{exact: e, batch: bt.BatchOf(string(value))}
@@ -56,7 +60,9 @@ func withFollowersToOutrun(t *testing.T, partitions, answerBytes int, script fun
 		e.awaitInSync()
 
 		script(o)
-		o.limitLinks(0, o.followers...)
+		for _, n := range o.followers {
+			n.Host().BytesPerSecond = 0
+		}
 		e.begin()
 		e.awaitInSync()
 	})
@@ -161,5 +167,113 @@ func failBothFollowers(t *testing.T, fault func(*outrun, *bt.Node) (end func()))
 		}
 		o.between("the batches per second", o.flood(1, 12*time.Second), 19, 21)
 		o.sees("the ISR", "1", o.smallestISR())
+	})
+}
+
+// floodThroughStop stops the leader, and goes on until it refuses a batch. It returns the end of what was acknowledged.
+func (o *outrun) floodThroughStop() int64 {
+	end := o.logEnd()
+	o.node.Terminate(o.T)
+	for conn := o.dial(o.node); ; time.Sleep(floodPause) {
+		part := produce(conn, toAll(o.topic, 1, 1, o.batch))[0]
+		if part.ErrorCode != bt.ErrNone {
+			o.sees("the refusal", kerr.NotLeaderForPartition.Message, kerr.TypedErrorForCode(part.ErrorCode).Message)
+			return end
+		}
+		end = part.BaseOffset + 1
+	}
+}
+
+// endAtSuccessor returns the log end of the replica that leads once the first leader has stopped.
+func (o *outrun) endAtSuccessor() int64 {
+	p := o.followers[0].AwaitPartition(o.T, o.topic, 0, func(p bt.Partition) bool { return p.Leader >= 0 && p.Leader != o.node.ID })
+	return lab.WireClient{T: o.T, Node: o.Node(p.Leader), Topic: o.topic}.LogEnd()
+}
+
+func TestN200StopKeepsABacklogAndServesOtherPartitions(t *testing.T) {
+	withFollowersToOutrun(t, 1, 250_000, func(o *outrun) {
+		quiet := o.NewTopic(o.T, nil, idsOf(slices.Concat([]*bt.Node{o.node}, o.Others(o.node, o.followers[0], o.followers[1]))))
+		o.limitLinks(slowLinkBytes, o.followers...)
+		o.flood(1, bt.Pick(200*time.Millisecond, 3*time.Second))
+
+		var bystander sync.WaitGroup
+		bystander.Go(func() {
+			for range 30 {
+				o.takes("an append to another partition", 0, atOnce, func() { o.conn.MustProduce(quiet, 0, lab.OneRecord()) })
+				time.Sleep(100 * time.Millisecond)
+			}
+		})
+		acknowledged := o.floodThroughStop()
+		o.node.AwaitExit(o.T)
+		bystander.Wait()
+
+		o.between("the log end of the next leader", float64(o.endAtSuccessor()), float64(acknowledged), float64(acknowledged))
+		o.sees("whether the stop reports a loss", "false", strings.Contains(o.node.Log(), "the stop leaves records"))
+	})
+}
+
+func TestN200StopCountsWhatIsLeftOfABacklogAfterTwentySeconds(t *testing.T) {
+	withFollowersToOutrun(t, 1, 250_000, func(o *outrun) {
+		o.limitLinks(slowLinkBytes, o.followers...)
+		o.flood(1, 10*time.Second)
+		end := o.logEnd()
+		o.takes("the stop", 21*time.Second, 4*time.Second, func() { o.node.Stop(o.T) })
+
+		var counted float64
+		_, after, _ := strings.Cut(o.node.Log(), `lost if it leads" `)
+		_, err := fmt.Sscanf(after, "records=%f partitions=1", &counted)
+		o.Check(err)
+		o.between("the records that are lost", float64(end-o.endAtSuccessor()), counted-10, counted)
+	})
+}
+
+func TestN200StopWaitsForNoFollowerThatHangs(t *testing.T) {
+	withFollowersToOutrun(t, 1, 250_000, func(o *outrun) {
+		for _, n := range o.followers {
+			defer hang(n, folderOf(o.topic, 0))()
+		}
+		o.flood(1, time.Second)
+		o.takes("the stop", 0, 8*time.Second, func() { o.node.Stop(o.T) })
+	}, "replica.lag.time.max.ms=30000")
+}
+
+func TestN201BacklogDelaysAPatientStopAndNoRollingRestart(t *testing.T) {
+	withFollowersToOutrun(t, 1, 250_000, func(o *outrun) {
+		o.limitLinks(slowLinkBytes, o.followers...)
+		o.flood(1, 10*time.Second)
+		status, err := o.command("cluster", "status", "--wait", "1s", "--broker", o.node.Addr)
+		o.Check(err)
+		if want := fmt.Sprint("Producers outrun the followers of 1 partition that node ", o.node.ID); !strings.Contains(status, want) {
+			o.T.Errorf("the status lacks %q: %s", want, status)
+		}
+
+		end := o.logEnd()
+		o.node.Stop(o.T)
+		o.between("the log end of the next leader", float64(o.endAtSuccessor()), float64(end), float64(end))
+	}, "replica.lag.time.max.ms=60000", "millrace.shutdown.wait.ms=60000")
+}
+
+func TestN202DiskThatAFloodHasFilledIsFreedUnaided(t *testing.T) {
+	withFollowersToOutrun(t, 1, 250_000, func(o *outrun) {
+		const retentionBytes, room = 2 << 20, 12 << 20
+		o.conn.AlterTopic(o.topic.Name, bt.Change("retention.bytes", 0, new(fmt.Sprint(retentionBytes))))
+		leaveRoom(room, o.node)
+		o.limitLinks(slowLinkBytes, o.followers...)
+
+		offer := func() int16 { return produce(o.conn, toAll(o.topic, 1, 1, o.batch))[0].ErrorCode }
+		code := offer()
+		for began := time.Now(); code == bt.ErrNone && time.Since(began) < time.Minute; code = offer() {
+			time.Sleep(floodPause)
+		}
+		o.sees("the refusal", kerr.KafkaStorageError.Message, kerr.TypedErrorForCode(code).Message)
+		end := o.logEnd()
+		o.between("the bytes of the log", float64(end-o.conn.LogStart(o.topic, 0))*floodBatchBytes, 3*retentionBytes, 2*room)
+
+		p := lab.Partition{Lab: o.Lab, Topic: o.topic}
+		o.Await("consumers get all records", func() bool {
+			return o.dial(p.CurrentLeader()).ListOffset(o.topic, 0, -1).Offset == end
+		})
+		o.resumes(p)
+		o.node.Disk().SetCapacity(0)
 	})
 }
