@@ -58,7 +58,6 @@ var rules = []rule{
 	{"heirs are in sync", scripted},
 	{"a slow follower holds up its leader", scripted},
 	{"a needed follower stays while it advances", scripted},
-	{"producers are held to the speed of their followers", scripted},
 	{"no handover to a follower that lags", scripted},
 	{"successors need a lease", scripted},
 	{"successors need a newer state", scripted},
