@@ -39,15 +39,18 @@ func (r *Reader) Read(sp *Span, offset, upTo int64, maxBytes int) error {
 
 // ReadBlocking is like Read, but opens files, decodes chunks, and loads index entries and headers as needed.
 // Call sp.Load afterwards to load the
-// record bytes. It reports damage as ErrCorrupt. On the way it rebuilds a wrong index, and adds the damage that it meets to the shard's
-// list. sp.IfFull says whether it waits for room to decode a chunk in, or fails with ErrNoRoom.
+// record bytes. It reports damage as ErrCorrupt. On the way it rebuilds a wrong index, and has the damage that it meets added to the
+// shard's list. sp.IfFull says whether it waits for room to decode a chunk in, or fails with ErrNoRoom.
 func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error {
 	list := r.list.Load()
 	err := r.read(sp, offset, upTo, maxBytes, true /* blocking */)
 	if indexWrong(err) && !r.changedSince(list) {
 		err = r.repairAndRead(sp, offset, upTo, maxBytes, err)
 	}
-	if suggestsDamage(err) && !r.changedSince(list) {
+	if damaged := suggestsDamage(err) && !r.changedSince(list); damaged && list.compressedAt(offset) != nil {
+		// Damage hides no other chunk, and a scan by each reader would decode this one outside the cache.
+		r.shard.Suspect(offset)
+	} else if damaged {
 		r.verify(offset, 1 /* bytes */)
 		err = r.readBehindDamage(sp, offset, upTo, maxBytes, err)
 	}

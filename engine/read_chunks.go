@@ -23,16 +23,21 @@ const (
 // LacksRoom reports whether a read at offset would have to wait for room to decode a chunk in. A reader of many partitions leaves this one
 // for later if it has anything else to serve. It does not block.
 func (r *Reader) LacksRoom(offset int64) bool {
-	list := r.list.Load()
-	if last := list.active(); last == nil || (offset >= last.base && !last.compressed) {
-		return false
+	s := r.list.Load().compressedAt(offset)
+	return s != nil && r.shard.store.opts.Chunks.cache.LacksRoom(s.decoded, offset)
+}
+
+// compressedAt returns the segment that holds offset if it is compressed, and else nil.
+func (l *segmentList) compressedAt(offset int64) *segment {
+	if last := l.active(); last == nil || (offset >= last.base && !last.compressed) {
+		return nil
 	}
 
-	i := list.find(offset)
-	if i == len(list.segments) || !list.segments[i].compressed || offset < list.segments[i].base {
-		return false
+	i := l.find(offset)
+	if i == len(l.segments) || !l.segments[i].compressed || offset < l.segments[i].base {
+		return nil
 	}
-	return r.shard.store.opts.Chunks.cache.LacksRoom(list.segments[i].decoded, offset)
+	return l.segments[i]
 }
 
 // leaseChunk returns the decoded chunk that holds offset, which the caller releases, and those of its appends that a truncation has left.
