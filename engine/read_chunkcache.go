@@ -20,6 +20,7 @@ const contentParts = 4
 
 // ChunkCache holds the decoded chunks of compressed segments and the contents of packed appends, for all stores of a broker.
 type ChunkCache struct {
+	limit    int64
 	cache    *chunkcache.Cache
 	contents *packed.Cache
 	decoder  chunkformat.Decoder
@@ -28,7 +29,7 @@ type ChunkCache struct {
 // NewChunkCache returns a cache of up to limit bytes for chunks, which includes its decoder's if that takes at most half. It needs no
 // closing.
 func NewChunkCache(limit int64) *ChunkCache {
-	c := &ChunkCache{decoder: chunkformat.NewDecoder(), contents: packed.NewCache(limit / contentParts)}
+	c := &ChunkCache{limit: limit, decoder: chunkformat.NewDecoder(), contents: packed.NewCache(limit / contentParts)}
 	// A disk answers soon, so prefetching only has to let reading, decoding and sending overlap.
 	window := chunkcache.Window{Bytes: 8 << 20, RangeBytes: 2 << 20}
 	c.cache = chunkcache.New(context.Background(), segmentChunks{c}, max(limit-int64(c.decoder.ScratchBytesMax()), limit/2), window)

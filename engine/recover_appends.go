@@ -170,6 +170,17 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 		return nil, fmt.Errorf("size of segment %s: %w: %w", s.path, ErrStorage, err)
 	}
 
+	if table := h.log.Chunks(); table != nil && from < size.LogBytes {
+		var room int64
+		for _, c := range table.Chunks {
+			room = max(room, min(c.Bytes, sh.store.opts.Chunks.limit))
+		}
+		if err := sh.store.scanRoom.Acquire(ctx, room); err != nil {
+			return nil, err
+		}
+		defer sh.store.scanRoom.Release(room)
+	}
+
 	scan := &appendScan{
 		shard:    sh,
 		segment:  s,

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"millrace/diskio"
 	"millrace/engine/diskdelay"
 	"millrace/engine/evidence"
@@ -121,6 +123,8 @@ type Store struct {
 	// catalogue is held while committing a change to a shard's segment list, so that no checkpoint restores what a truncation
 	// or deletion removed.
 	catalogue sync.Mutex
+	// scanRoom keeps the chunks that the scans of recovery decode at once within the size of the cache, which is still empty then.
+	scanRoom *semaphore.Weighted
 
 	// Concurrent deletions share their checkpoint, and concurrent edits their commit, since each fsync takes long on a saturated disk.
 	deletionCheckpoints combine.Group[*Shard]
@@ -210,6 +214,7 @@ func newStore(o Options, lock io.Closer) *Store {
 		log:       o.Logger,
 		metrics:   new(Metrics),
 		lock:      lock,
+		scanRoom:  semaphore.NewWeighted(o.Chunks.limit),
 		shards:    make(map[model.ShardID]*Shard),
 		orphans:   make(map[model.ShardID]*Shard),
 		syncEnded: sync.NewCond(new(sync.Mutex)),

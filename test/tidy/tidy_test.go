@@ -60,7 +60,7 @@ var rooms = []room{
 	{dir: "access/certs", may: []string{"meta/config"}, packages: []string{"software.sslmate.com/src/go-pkcs12", "github.com/youmark/pkcs8",
 		"github.com/pavlo-v-chernykh/keystore-go", "golang.org/x/text"}},
 	{dir: "packed", may: []string{"engine/model", "engine/topicconfig", "perf"}, packages: append(codecs(), "github.com/golang/snappy")},
-	{dir: "engine", may: []string{"packed", "diskio/.", "diskio/lsm", "perf"}, packages: []string{pebble + "/vfs"}},
+	{dir: "engine", may: []string{"packed", "diskio/.", "diskio/lsm", "perf"}, packages: []string{pebble + "/vfs", "golang.org/x/sync"}},
 	{dir: "engine/ondisk", may: []string{"diskio/.", "engine/chunkformat", "engine/copies", "engine/model", "engine/unpacking", "perf"}},
 	{dir: "engine/unpacking", may: []string{"engine/chunkformat", "engine/model", "packed"}},
 	{dir: "engine/indexstore", may: []string{"diskio/.", "diskio/lsm", "engine/model", "engine/ondisk"}, packages: []string{pebble}},
