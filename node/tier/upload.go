@@ -35,6 +35,8 @@ const (
 	// time of its upload.
 	growthMax  = 8
 	uploadsMax = 2
+	// Uploads encode a chunk above loneChunkBytes one at a time, since that takes up to seven times its size.
+	loneChunkBytes = 8 << 20
 	// putAttempts is how many times an object is sent before its upload slot passes to the next partition. It is high because
 	// rebuilding the object costs CPU.
 	putAttempts = 12
@@ -43,7 +45,8 @@ const (
 // uploader is the state that the uploads of all partitions share.
 type uploader struct {
 	slots   chan struct{}
-	staging sync.Pool // of *staging
+	staging sync.Pool  // of *staging
+	lone    sync.Mutex // see loneChunkBytes
 
 	// Service.mu guards these.
 	chains      map[model.ShardID]*chainState
@@ -406,7 +409,7 @@ func (s *Service) fill(st *staging, l logView) (err error) {
 		case w.Bytes() > 0 && w.GivenBytes()+int64(st.stored.Len()) > s.objectBytesMax(), w.Bytes() >= growthMax*s.objectBytesMax():
 			return nil
 		case err == nil:
-			err = st.addStored(l.state.LastStable)
+			err = s.uploads.addStored(st, l.state.LastStable)
 		}
 
 		if err != nil && w.End() <= from {
@@ -427,10 +430,14 @@ func (s *Service) fill(st *staging, l logView) (err error) {
 }
 
 // addStored adds the leased appends to the object, up to the first that fails verification.
-func (st *staging) addStored(upTo int64) error {
+func (u *uploader) addStored(st *staging, upTo int64) error {
 	// Guard calls st.RunGuarded, and turns a fault of the mapped file into an error.
 	if err := engine.Guard(st); err != nil {
 		return err
+	}
+	if len(st.appends) > loneChunkBytes {
+		u.lone.Lock()
+		defer u.lone.Unlock()
 	}
 	return st.writer.AddChunk(st.appends, upTo)
 }
