@@ -70,6 +70,7 @@ Before a release (.ci/release)
   test-paho              the tests of an MQTT client
   test-backends          both disk backends on two file systems
   test-stores            a full disk in outages of S3, rclone and sshfs
+  test-memory            each path that decodes, on large batches under 512 MiB; RUN=30MB/upload
   test-arm64             checksums and record codecs under emulation
   test-differential      the same requests to Apache Kafka
   test-kafka             Apache Kafka's own integration tests; a release runs ARGS=short

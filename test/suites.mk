@@ -14,6 +14,7 @@ HOSTILE_SECONDS ?= 10
 COMMIT_0.2.0 := dde39af
 COMMIT_0.4.0 := 1fb137a
 COMMIT_0.9.0 := b13be08
+COMMIT_0.11.0 := fe96396
 
 .PHONY: fuzz test-clients test-clients-cluster test-clients-secure torture crash hostile soak test-large test-models test-containers
 
@@ -117,6 +118,12 @@ test-chart: build bin/at-$(RELEASED)/bin/millrace
 hostile:
 	MILLRACE_TEST_HOSTILE_SECONDS=$(HOSTILE_SECONDS) MILLRACE_TEST_FUZZ_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 2h \
 		-run '^Test(Hostile|Bomb|L0)' -p 1 ./test/limits ./test/operations
+
+# Each path that decodes, on large batches, with 32 CPUs under a limit of 512 MiB. 0.11.0 writes the chunks that are large already.
+# RUN selects rows, as in RUN=30MB/upload.
+.PHONY: test-memory
+test-memory: bin/at-$(COMMIT_0.11.0)/bin/millrace
+	MILLRACE_TEST_RELEASED=$(CURDIR)/$< CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 30m -v -run '^TestL23/$(value RUN)' ./test/limits
 
 # Everything that goes on at a broker at once, for as long; what it takes must not grow.
 soak:
