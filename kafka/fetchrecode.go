@@ -229,7 +229,7 @@ func (f *fetchRequest) surveySpan(s *fetchSlot, sent int) bool {
 	}
 	f.survey.plainBytesMax = math.MaxInt
 	if topic := s.found.Config; topic.Compression == topicconfig.CompressionProducer && f.e.old == nil {
-		f.survey.plainBytesMax = topic.MessageBytesMax
+		f.survey.plainBytesMax = max(topic.MessageBytesMax, model.BlockPayloadTarget) // A smaller block may hold many records.
 	}
 	f.survey.found = f.survey.NeedsCompressor(&s.span.Header)
 	if f.survey.MayRecode() || s.span.Len() > f.survey.plainBytesMax {
