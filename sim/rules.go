@@ -123,6 +123,7 @@ var rules = append([]rule{
 
 	// Load.
 	{"a needed follower stays while it advances", script("TestRush")},
+	{"a needed follower joins while it advances", script("TestN191ConsumersGoOnWhenOutrunFollowersReturn")},
 	{"a stop waits for a backlog", script("TestN200StopKeepsABacklogAndServesOtherPartitions")},
 	{"a backlog stops growing before a stop", script("TestN200StopKeepsABacklogAndServesOtherPartitions")},
 	{"a stop waits for no follower that hangs", script("TestN200StopWaitsForNoFollowerThatHangs")},

@@ -6,7 +6,8 @@ import (
 )
 
 // Below min.insync.replicas the high watermark stands, and with it all consumers and retention. Only a failure may lead there, never load:
-// a follower that the minimum needs stays in the ISR for as long as it advances, however far behind it is. No producer is slowed for it.
+// a follower that the minimum needs is in the ISR for as long as it advances, however far behind the log end it is.
+// No producer is slowed for it.
 
 // BacklogLag is the lag from which a follower that keeps copying counts as outrun, and the silence after which it no longer does.
 const BacklogLag = 5 * time.Second

@@ -86,11 +86,18 @@ func TestScriptedBurstOfAnySizeLeavesTheMinimumInSync(t *testing.T) {
 	}
 }
 
-func TestScriptedNeededFollowerThatHangsLeaves(t *testing.T) {
+func TestScriptedNeededFollowerThatHangsLeavesAndReturnsUnderTheSameLoad(t *testing.T) {
 	w := newLoadWorld(t, 2, 1, 2, 3)
 	w.load(time.Minute, flood, speeds{2: slow, 3: slow})
 	w.load(31*time.Second, flood, nil)
 	w.want("after replica.lag.time.max.ms", "1 [1]")
+
+	stood := w.log.high
+	w.load(time.Minute, flood, speeds{2: slow, 3: slow})
+	w.want("once the followers copy again", "1 [1 2]")
+	if w.log.high < stood+59*slow {
+		t.Errorf("the high watermark went from %d to %d", stood, w.log.high)
+	}
 }
 
 func TestScriptedWaitingForItsTurnIsAnAdvanceUnlessTheFollowerAsksAgain(t *testing.T) {

@@ -100,7 +100,10 @@ func (l *Leader) mayJoin(image *cluster.Image, f *Progress) bool {
 func (l *Leader) join(f *Progress, now time.Duration) bool {
 	_, high, _ := l.log.Offsets()
 	behind := now - f.CaughtUp // f.near is as of the last pull, so only this shows that a follower has stalled since.
-	atWatermark := f.LogEnd >= high && behind < l.lagMax
+	// Below the minimum the watermark stands, and a flood would keep the follower that can move it out for good.
+	wanted := l.UnderMinISR() &&
+		l.advances(f, now) //rule: a needed follower joins while it advances; off: false
+	atWatermark := f.LogEnd >= high && (behind < l.lagMax || wanted)
 	worthWaiting := behind < joinLag && now-f.joinBegan >= joinPause && f.near //rule: join under load; off: false
 	if !f.joining && (atWatermark || worthWaiting) {
 		f.joining = true

@@ -58,6 +58,7 @@ var rules = []rule{
 	{"heirs are in sync", scripted},
 	{"a slow follower holds up its leader", scripted},
 	{"a needed follower stays while it advances", scripted},
+	{"a needed follower joins while it advances", scripted},
 	{"no handover to a follower that lags", scripted},
 	{"successors need a lease", scripted},
 	{"successors need a newer state", scripted},

@@ -170,6 +170,25 @@ func failBothFollowers(t *testing.T, fault func(*outrun, *bt.Node) (end func()))
 	})
 }
 
+func TestN191ConsumersGoOnWhenOutrunFollowersReturn(t *testing.T) {
+	withFollowersToOutrun(t, 1, 250_000, func(o *outrun) {
+		o.limitLinks(slowLinkBytes, o.followers...)
+		o.flood(1, 10*time.Second)
+		for _, n := range o.followers {
+			o.kill(n)
+		}
+		o.flood(1, 7*time.Second)
+		o.sees("the ISR without followers", "1", o.smallestISR())
+
+		stood := o.conn.LogEnd(o.topic, 0)
+		for _, n := range o.followers {
+			n.Spawn(o.T)
+		}
+		o.flood(1, 10*time.Second)
+		o.between("the batches that consumers have got since", float64(o.conn.LogEnd(o.topic, 0)-stood), 20, 55)
+	})
+}
+
 // floodThroughStop stops the leader, and goes on until it refuses a batch. It returns the end of what was acknowledged.
 func (o *outrun) floodThroughStop() int64 {
 	end := o.logEnd()
