@@ -126,6 +126,7 @@ var rules = append([]rule{
 	{"a needed follower joins while it advances", script("TestN191ConsumersGoOnWhenOutrunFollowersReturn")},
 	{"a stop waits for a backlog", script("TestN200StopKeepsABacklogAndServesOtherPartitions")},
 	{"a backlog stops growing before a stop", script("TestN200StopKeepsABacklogAndServesOtherPartitions")},
+	{"a stop refuses no light partition", script("TestN200StopKeepsABacklogAndServesOtherPartitions")},
 	{"a stop waits for no follower that hangs", script("TestN200StopWaitsForNoFollowerThatHangs")},
 	{"a full leader stays until its backlog is copied", script("TestN202DiskThatAFloodHasFilledIsFreedUnaided")},
 	{"an outrun follower spares no node", script("TestN201BacklogDelaysAPatientStopAndNoRollingRestart")},

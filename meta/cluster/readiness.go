@@ -29,10 +29,15 @@ func (i *Image) CheckStop(id int32, staying []int32, outrun map[*Partition]bool)
 		}
 		return slices.Contains(p.ISR, id) && len(within(inSync, staying)) < needed
 	})
-	if count > 0 {
-		return fmt.Errorf("%d of its partitions would have too few replicas in sync, such as %s", count, first)
+	if count == 0 {
+		return nil
 	}
-	return nil
+
+	err := fmt.Errorf("%d of its partitions would have too few replicas in sync, such as %s", count, first)
+	if len(outrun) > 0 {
+		err = fmt.Errorf("%w; followers that producers outrun do not count, and `millrace diagnose` names those producers", err)
+	}
+	return err
 }
 
 // partitionsWhere counts the partitions that match, and names the first.

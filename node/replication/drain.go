@@ -23,7 +23,11 @@ func (r *Replicator) AwaitBacklogs(ctx context.Context) {
 			if p.leader == nil {
 				return
 			}
-			if !p.emptying && p.leader.Backlog(now, replica.HandoverWait) != nil {
+			// A light partition also lags while it shares a link with a flood, but one answer holds all that it lacks.
+			f := p.leader.Backlog(now, replica.HandoverWait)
+			large := f != nil &&
+				p.shard().Reader().Behind(f.LogEnd) > int64(r.o.Thresholds.AnswerBytes) //rule: a stop refuses no light partition; off: true
+			if large && !p.emptying {
 				p.emptying = true
 				p.shard().StopAppends() //rule: a backlog stops growing before a stop
 			}
@@ -32,7 +36,7 @@ func (r *Replicator) AwaitBacklogs(ctx context.Context) {
 				emptying++
 				waits = waits || p.leader.CopiesBacklog(now)
 			} else { // A burst that has just arrived is no lag yet.
-				waits = waits || p.leader.Backlog(now, now-began) != nil
+				waits = waits || p.leader.Backlog(now, min(now-began, replica.HandoverWait)) != nil
 			}
 		})
 

@@ -210,15 +210,17 @@ func (o *outrun) endAtSuccessor() int64 {
 }
 
 func TestN200StopKeepsABacklogAndServesOtherPartitions(t *testing.T) {
-	withFollowersToOutrun(t, 1, 250_000, func(o *outrun) {
-		quiet := o.NewTopic(o.T, nil, idsOf(slices.Concat([]*bt.Node{o.node}, o.Others(o.node, o.followers[0], o.followers[1]))))
+	withFollowersToOutrun(t, 1, 1<<20, func(o *outrun) {
+		quiet := o.NewTopic(o.T, nil, idsOf(slices.Concat([]*bt.Node{o.node}, o.followers)))
 		o.limitLinks(slowLinkBytes, o.followers...)
 		o.flood(1, bt.Pick(200*time.Millisecond, 3*time.Second))
 
 		var bystander sync.WaitGroup
 		bystander.Go(func() {
 			for range 30 {
-				o.takes("an append to another partition", 0, atOnce, func() { o.conn.MustProduce(quiet, 0, lab.OneRecord()) })
+				o.takes("an append to another partition", 0, atOnce, func() {
+					o.sees("its error", "0", produce(o.conn, toAll(quiet, 1, 1, lab.OneRecord()))[0].ErrorCode)
+				})
 				time.Sleep(100 * time.Millisecond)
 			}
 		})
@@ -259,7 +261,7 @@ func TestN200StopWaitsForNoFollowerThatHangs(t *testing.T) {
 func TestN201BacklogDelaysAPatientStopAndNoRollingRestart(t *testing.T) {
 	withFollowersToOutrun(t, 1, 250_000, func(o *outrun) {
 		o.limitLinks(slowLinkBytes, o.followers...)
-		o.flood(1, 10*time.Second)
+		o.flood(1, 15*time.Second)
 		status, err := o.command("cluster", "status", "--wait", "1s", "--broker", o.node.Addr)
 		o.Check(err)
 		if want := fmt.Sprint("Producers outrun the followers of 1 partition that node ", o.node.ID); !strings.Contains(status, want) {
