@@ -2,81 +2,89 @@ package chunkformat
 
 import (
 	"encoding/binary"
-	"errors"
 	"math"
-	"slices"
 
 	"github.com/klauspost/compress/huff0"
+	"github.com/klauspost/compress/zstd"
 
 	"millrace/perf"
 )
 
-// Streams are stored as zstd frames (RFC 8878, section 3.1.1), which are written here and read by the library. Its encoder cannot be told
-// how long a match must be. In a stream of few symbols, such as codes or digits, it finds short ones by chance, which cost more bits than
-// their symbols, and most of the time of encoding and decoding.
-
 const (
-	// stepBytes is how much is compressed between two yields, and the size of a block.
+	// stepBytes is how much is compressed between two yields, and the size of zstd's blocks at its fastest level.
 	stepBytes = 64 << 10
 	// probeBytes is how much of a stream that looks random is compressed, to see whether it repeats itself.
 	probeBytes = 16 << 10
 	// frameCostBytes is the saving that is worth the microseconds which a frame's tables take to decode.
 	frameCostBytes = 128
-	// sampleBytes is about the most that bitsPerByte looks at.
+	// sampleBytes is about the most that entropyBytes looks at.
 	sampleBytes = 2 << 10
-	// sequenceBits is about what a match costs, and tablesBits what the matches of a block must save to repay their tables.
-	sequenceBits = 24
-	tablesBits   = 8 * 64
-	// huffmanBytesMin is the number of literals from which a table can repay its bytes.
-	huffmanBytesMin = 64
 )
 
 // compressor makes zstd frames. The zero value is ready.
 type compressor struct {
-	frame     []byte
-	matcher   matcher
-	sequences sequenceWriter
-	huffman   huff0.Scratch
-	yielder   perf.Yielder
-	worked    int
+	zstd     *zstd.Encoder
+	frame    yieldingBuffer
+	huffman  huff0.Scratch
+	literals []byte
 }
 
-// work counts bytes that were processed, and gives way after each stepBytes. A whole chunk would occupy the CPU for milliseconds.
+// yieldingBuffer gives way after each block that zstd writes. A whole chunk would occupy the CPU for milliseconds.
+type yieldingBuffer struct {
+	bytes   []byte
+	yielder perf.Yielder
+	worked  int
+}
+
+func (y *yieldingBuffer) Write(b []byte) (int, error) {
+	y.bytes = append(y.bytes, b...)
+	y.yielder.GiveWay()
+	return len(b), nil
+}
+
+// work counts bytes that were processed, and gives way after each stepBytes.
 func (c *compressor) work(bytes int) {
-	c.worked += bytes
-	if c.worked >= stepBytes {
-		c.worked = 0
-		c.yielder.GiveWay()
+	c.frame.worked += bytes
+	if c.frame.worked >= stepBytes {
+		c.frame.worked = 0
+		c.frame.yielder.GiveWay()
 	}
 }
 
-// looksRandom reports whether b is long, and samples show neither frequent bytes nor repetitions in it. bits is bitsPerByte(b).
-func (c *compressor) looksRandom(b []byte, bits float32) bool {
-	return len(b) > probeBytes && bits > 8*31.0/32 && !worthwhile(len(c.frameOf(b[(len(b)-probeBytes)/2:][:probeBytes], bits)), probeBytes)
+// looksRandom reports whether b is long, and samples show neither frequent bytes nor repetitions in it.
+func (c *compressor) looksRandom(b []byte) bool {
+	return len(b) > probeBytes && entropyBytes(b) > len(b)-len(b)/32 &&
+		!worthwhile(len(c.withMatches(b[(len(b)-probeBytes)/2:][:probeBytes])), probeBytes)
 }
 
 func worthwhile(stored, size int) bool { return stored < size-size/16-frameCostBytes }
 
 // compress returns a frame that is shorter than b and valid until the next call, or else b itself.
 func (c *compressor) compress(b []byte) []byte {
-	if len(b) <= frameCostBytes {
+	if len(b) <= frameCostBytes || c.looksRandom(b) {
 		return b
 	}
-	if bits := bitsPerByte(b); !c.looksRandom(b, bits) && worthwhile(len(c.frameOf(b, bits)), len(b)) {
-		return c.frame
+
+	// In a stream of few symbols, such as digits, zstd finds matches by chance. They cost more bits than their symbols, and most of the
+	// time of decoding.
+	frame := c.withMatches(b)
+	if tolerated := len(frame) + len(frame)/16; entropyBytes(b) < tolerated {
+		if literals, ok := c.withoutMatches(b); ok && len(literals) < tolerated {
+			frame = literals
+		}
 	}
-	return b
+	if !worthwhile(len(frame), len(b)) {
+		return b
+	}
+	return frame
 }
 
-// bitsPerByte estimates what a byte of b takes if each is coded by its frequency.
-func bitsPerByte(b []byte) float32 {
-	const run = 32
-	if len(b) == 0 {
-		return 1
-	}
-	var counts [256]uint16
+// entropyBytes estimates the size of b if each byte is coded by its frequency.
+func entropyBytes(b []byte) int {
+	const run = 64
+	var counts [256]int32
 	total := 0
-	for at, step := 0, run*max(8, 1+len(b)/sampleBytes); at < len(b); at += step {
+	for at, step := 0, run*(1+len(b)/sampleBytes); at < len(b); at += step {
 		some := b[at:min(at+run, len(b))]
 		for _, symbol := range some {
 			counts[symbol]++
@@ -84,92 +92,63 @@ func bitsPerByte(b []byte) float32 {
 		total += len(some)
 	}
 
-	var logs float32
+	bits := 0.0
 	for _, n := range counts {
-		logs += float32(n) * log2(float32(n))
+		if n > 0 {
+			bits += float64(n) * max(1, math.Log2(float64(total)/float64(n))) // no Huffman code is shorter than a bit
+		}
 	}
-	bits := log2(float32(total)) - logs/float32(total)
-
-	// No Huffman code is shorter than a bit.
-	if share := float32(slices.Max(counts[:])) / float32(total); share > 0.5 {
-		bits += share * (1 + log2(share))
-	}
-	return max(1, bits)
+	return int(bits / float64(max(total, 1)) * float64(len(b)) / 8)
 }
 
-// log2 is right to about 0.01. It takes the exponent of x, and a parabola through the logarithm of its mantissa.
-func log2(x float32) float32 {
-	raw := math.Float32bits(x)
-	fraction := float32(raw&(1<<23-1)) / (1 << 23)
-	return float32(int32(raw>>23)-127) + fraction + 0.345*fraction*(1-fraction)
+func (c *compressor) withMatches(b []byte) []byte {
+	if c.zstd == nil {
+		// The chunk has a checksum, so the frame needs none. NewWriter fails only for invalid options.
+		c.zstd, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false),
+			zstd.WithAllLitEntropyCompression(true), zstd.WithWindowSize(ChunkBytes), zstd.WithLowerEncoderMem(true))
+	}
+
+	if len(b) <= stepBytes {
+		c.frame.bytes = c.zstd.EncodeAll(b, c.frame.bytes[:0])
+		c.work(2 * len(b))
+		return c.frame.bytes
+	}
+	c.frame.bytes = c.frame.bytes[:0]
+	c.zstd.ResetContentSize(&c.frame, int64(len(b)))
+	_, _ = c.zstd.Write(b) // only the buffer could fail
+	_ = c.zstd.Close()
+	return c.frame.bytes
 }
 
-// frameOf fills c.frame and returns it.
-func (c *compressor) frameOf(b []byte, bits float32) []byte {
+// withoutMatches returns a frame whose blocks have only Huffman-coded literals, for which the library has no option. The fields are
+// those of RFC 8878, section 3.1.1.
+func (c *compressor) withoutMatches(b []byte) (_ []byte, ok bool) {
 	const (
-		frameStart       = "\x28\xb5\x2f\xfd\xa0" // the magic; one segment, whose size follows in four bytes; the chunk has the checksum
-		blockHeaderBytes = 3
-		lastBlock        = 1
-		compressedBlock  = 2 << 1
+		frameStart      = "\x28\xb5\x2f\xfd\xa0" // the magic; one segment, whose size follows in four bytes
+		compressedBlock = 2 << 1
+		fourStreams     = 2 | 3<<2 // compressed literals with their table, and sizes of 18 bits
+		literalsHeader  = 5
+		noSequences     = 0
 	)
-	frame := binary.LittleEndian.AppendUint32(append(c.frame[:0], frameStart...), uint32(len(b)))
-	m := &c.matcher
-	m.begin(len(b), int(sequenceBits/bits))
+	le := binary.LittleEndian
+	c.literals = le.AppendUint32(append(c.literals[:0], frameStart...), uint32(len(b)))
 
-	for from, blocks := 0, (len(b)+stepBytes-1)/stepBytes; blocks > 0; blocks-- {
-		to := from + (len(b)-from)/blocks
-		offsetBefore := m.offset
-		m.split(b[:to], from)
-		if saved := float32(to-from-len(m.literals)) * bits; saved < float32(len(m.sequences)*sequenceBits/2+tablesBits) {
-			m.sequences = m.sequences[:0]
-			m.literals = append(m.literals[:0], b[from:to]...)
-			m.offset = offsetBefore
-		}
-
-		start := len(frame) + blockHeaderBytes
-		frame = c.appendLiterals(append(frame, 0, 0, 0), m.literals)
-		frame = c.sequences.appendSection(frame, m.sequences)
-		header := compressedBlock
-		if len(frame)-start >= to-from {
-			frame = append(frame[:start], b[from:to]...)
-			header = 0
-			m.offset = offsetBefore
-		}
-
-		header |= (len(frame) - start) << 3
-		if blocks == 1 {
-			header |= lastBlock
-		}
-		frame[start-3], frame[start-2], frame[start-1] = byte(header), byte(header>>8), byte(header>>16)
-		c.work(to - from)
-		from = to
-	}
-	c.frame = frame
-	return frame
-}
-
-// appendLiterals appends a block's section of literals.
-func (c *compressor) appendLiterals(dst, literals []byte) []byte {
-	const (
-		raw, repeated, huffman = 0, 1, 2
-		longSizes              = 3 << 2 // a size of 20 bits; or two of 18 bits, and four streams
-	)
-	kind, stored := raw, literals
-	if len(literals) >= huffmanBytesMin {
+	for blocks := (len(b) + stepBytes - 1) / stepBytes; blocks > 0; blocks-- {
+		size := len(b) / blocks
 		c.huffman.Reuse = huff0.ReusePolicyNone
-		c.huffman.WantLogLess = 5
-		if coded, _, err := huff0.Compress4X(literals, &c.huffman); err == nil {
-			kind, stored = huffman, coded
-		} else if errors.Is(err, huff0.ErrUseRLE) {
-			kind, stored = repeated, literals[:1]
+		coded, _, err := huff0.Compress4X(b[:size], &c.huffman)
+		if err != nil {
+			return nil, false
 		}
-	}
+		b = b[size:]
 
-	header, headerBytes := uint64(kind|longSizes|len(literals)<<4), 3
-	if kind == huffman {
-		header |= uint64(len(stored)) << 22
-		headerBytes = 5
+		block := uint64(compressedBlock | (literalsHeader+len(coded)+1)<<3)
+		if blocks == 1 {
+			block |= 1
+		}
+		literals := fourStreams | uint64(size)<<4 | uint64(len(coded))<<22
+		c.literals = append(append(le.AppendUint64(c.literals, block|literals<<24), coded...), noSequences)
+		c.work(size)
 	}
-	dst = binary.LittleEndian.AppendUint64(dst, header)[:len(dst)+headerBytes]
-	return append(dst, stored...)
+	return c.literals, true
 }

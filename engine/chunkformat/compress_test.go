@@ -2,7 +2,6 @@ package chunkformat
 
 import (
 	"bytes"
-	"slices"
 	"testing"
 )
 
@@ -31,27 +30,17 @@ func (g *generator) stream(size int) []byte {
 func TestLibraryDecodesEveryFrame(t *testing.T) {
 	var c compressor
 	library := newWorkspace().zstd
-	f := func(what any, b []byte, bits float32) (frameBytes int) {
-		t.Helper()
-		frame := c.frameOf(b, bits)
-		if got, err := library.DecodeAll(frame, make([]byte, 0, len(b))); err != nil || !bytes.Equal(got, b) {
-			t.Fatalf("%v: the first %d of %d bytes are restored: %v", what, commonPrefix(got, b), len(b), err)
-		}
-		return len(frame)
-	}
-
 	for seed := range uint64(600) {
 		g := newGenerator(seed)
 		b := g.stream(frameCostBytes + g.IntN(pick(g, 200, 200, 3000, 3000, 20_000, 5*stepBytes)))
-		f(seed, b, pick(g, bitsPerByte(b), 1, 8))
+		frame, ok := c.withoutMatches(b)
+		if !ok {
+			frame = c.withMatches(b)
+		}
+		if got, err := library.DecodeAll(frame, make([]byte, 0, len(b))); err != nil || !bytes.Equal(got, b) {
+			t.Fatalf("seed %d: the first %d of %d bytes are restored: %v", seed, commonPrefix(got, b), len(b), err)
+		}
 	}
-
-	g := newGenerator(1)
-	noise := g.noise(3000)
-	if n := f("a repetition of noise", slices.Concat(noise, make([]byte, 3*stepBytes), noise), 8); n > len(noise)+200 {
-		t.Errorf("the same noise twice takes %d bytes", n)
-	}
-	f("positions beyond those of a slot", slices.Concat(noise, make([]byte, 1<<(32-tagBits)-len(noise)), noise, noise), 8)
 }
 
 func TestMatchesByChanceAreNotUsed(t *testing.T) {

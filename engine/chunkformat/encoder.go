@@ -58,7 +58,7 @@ type Encoder struct {
 // otherwise Plain. Only the appends' headers need be valid: a body that fails its checksum is kept as it is. Encode gives way to other
 // work as it goes.
 func (e *Encoder) Encode(dst, appends []byte, identity uint32) ([]byte, Method) {
-	if e.part.compressor.looksRandom(appends, bitsPerByte(appends)) {
+	if e.part.compressor.looksRandom(appends) {
 		return append(dst, appends...), Plain
 	}
 	defer e.trim(len(appends))

@@ -18,6 +18,10 @@ var add = flag.Bool("add", false, "write the golden files that are missing")
 func TestGoldenChunks(t *testing.T) {
 	for name, generate := range map[string]func(g *generator) []byte{
 		"testdata/mixed-streams.hex": func(g *generator) []byte { return g.mixed(40) },
+		// Its zstd frames are not the library's.
+		"testdata/lines-streams.hex": func(g *generator) []byte {
+			return g.steady(40_000, 20, func() (key, value []byte) { return nil, g.logLine() })
+		},
 		"testdata/fields-streams.hex": func(g *generator) []byte {
 			return g.steady(150_000, 20, func() (key, value []byte) {
 				key = fmt.Append(nil, "user-", g.IntN(40))
