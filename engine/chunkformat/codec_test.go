@@ -91,11 +91,11 @@ func TestEncodeChoosesByWhatItSaves(t *testing.T) {
 	g := newGenerator(1)
 	f := func(name string, appends []byte, wantMethod Method, wantCuts bool, percentMax int) {
 		t.Helper()
-		e.cuts = false
+		e.cutsLines = false
 		out, method := e.Encode([]byte("before"), appends, identity)
 		stored, kept := bytes.CutPrefix(out, []byte("before"))
-		if !kept || method != wantMethod || e.cuts != wantCuts || 100*len(stored) > percentMax*len(appends) {
-			t.Errorf("%s: method %d, cuts %v, %d of %d bytes", name, method, e.cuts, len(stored), len(appends))
+		if !kept || method != wantMethod || e.cutsLines != wantCuts || 100*len(stored) > percentMax*len(appends) {
+			t.Errorf("%s: method %d, cuts %v, %d of %d bytes", name, method, e.cutsLines, len(stored), len(appends))
 		}
 		if method == Plain && !bytes.Equal(stored, appends) {
 			t.Errorf("%s: the plain bytes differ", name)
@@ -105,7 +105,10 @@ func TestEncodeChoosesByWhatItSaves(t *testing.T) {
 		return g.steady(ChunkBytes/4, 20, func() (key, value []byte) { return nil, next() })
 	}
 
-	f("events", values(func() []byte { return g.event(nil) }), Streams, true, 7)
+	f("events", values(func() []byte { return g.event(nil) }), Streams, false, 7)
+	if e.columnCount == firstFieldColumn {
+		t.Error("JSON is cut only where lines are")
+	}
 	f("lines", values(g.logLine), Streams, true, 7)
 	f("prose", values(func() []byte {
 		return []byte(strings.Repeat("A1 ", g.IntN(9)) + pick(g, "Mended: B2 C3 D4 E5 F6 G7", "Undid H8 I9 J0 K1 L2") + fmt.Sprint(g.IntN(9999)))
@@ -122,15 +125,15 @@ func TestEncodeChoosesByWhatItSaves(t *testing.T) {
 func TestSampleDecidesForSomeChunksOfItsShardOnly(t *testing.T) {
 	g := newGenerator(1)
 	random := g.steady(ChunkBytes/2, 20, func() (key, value []byte) { return nil, g.noise(20) })
-	events := g.steady(ChunkBytes/2, 20, func() (key, value []byte) { return nil, g.event(nil) })
+	lines := g.steady(ChunkBytes/2, 20, func() (key, value []byte) { return nil, g.logLine() })
 	var e Encoder
 	e.Encode(nil, random, identity)
 	for i := range verdictUsesMax + 1 {
-		if e.Encode(nil, events, identity); e.cuts != (i == verdictUsesMax) {
-			t.Fatalf("chunk %d after the sample: cuts %v", i, e.cuts)
+		if e.Encode(nil, lines, identity); e.cutsLines != (i == verdictUsesMax) {
+			t.Fatalf("chunk %d after the sample: cuts %v", i, e.cutsLines)
 		}
 	}
-	if e.worthCutting(events, identity+1) {
+	if e.worthCutting(lines, identity+1) {
 		t.Error("the verdict applies to another shard, whose appends are not even valid")
 	}
 }

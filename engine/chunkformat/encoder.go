@@ -34,7 +34,7 @@ type Encoder struct {
 	columns        *[columnsMax]columnWriter
 	intakes        *[columnsMax]intake // of each column
 	columnCount    int
-	cuts           bool // values are cut into fields
+	cutsLines      bool // lines of text are cut into fields, as JSON always is
 	literals       table
 	literalColumns []uint8 // by the index in literals
 	shape          []byte
@@ -42,7 +42,7 @@ type Encoder struct {
 	fusion         fusion
 	line           line
 
-	// cuts holds for verdictUses more chunks of the shard whose identity is verdictOf.
+	// cutsLines holds for verdictUses more chunks of the shard whose identity is verdictOf.
 	verdictOf   uint32
 	verdictUses int
 
@@ -90,11 +90,12 @@ func (e *Encoder) FailedChecks() (chunks int) {
 	return chunks
 }
 
-// worthCutting reports whether the first records shrink when their values are cut into fields. Prose does not.
+// worthCutting reports whether the first records shrink when their lines are cut into fields. Prose does not. JSON is not judged,
+// since a sample has too few of its wide records to repay their columns.
 func (e *Encoder) worthCutting(appends []byte, identity uint32) bool {
 	if e.verdictUses > 0 && e.verdictOf == identity {
 		e.verdictUses--
-		return e.cuts
+		return e.cutsLines
 	}
 	sample := min(max(len(appends)/8, cutSampleBytesMin), cutSampleBytesMax)
 	e.verdictOf = identity
@@ -107,7 +108,7 @@ func (e *Encoder) worthCutting(appends []byte, identity uint32) bool {
 		e.reset(cuts)
 		e.sampleLeft = sample
 		e.addAppends(appends, identity)
-		if cuts && e.columnCount == firstFieldColumn {
+		if cuts && e.line.columns[0] == 0 {
 			return math.MaxInt
 		}
 		e.decoded, _ = e.appendColumns(e.decoded[:0])
@@ -192,7 +193,7 @@ func (e *Encoder) reset(cuts bool) {
 	for range firstFieldColumn {
 		e.newColumn(nil)
 	}
-	e.cuts = cuts
+	e.cutsLines = cuts
 	e.line = line{}
 	e.literals.reset(e.hasher)
 	e.literalColumns = e.literalColumns[:0]

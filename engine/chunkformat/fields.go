@@ -26,12 +26,12 @@ func looksLikeJSON(v []byte) bool {
 // it has not cut the value.
 func (e *Encoder) addFields(at, end int, key []byte) (rest int) {
 	switch {
-	case !e.cuts:
-		return at
 	case looksLikeJSON(e.chunk[at:end]):
 		return e.addJSON(at, end, key)
+	case e.cutsLines:
+		return e.addLine(at, end)
 	}
-	return e.addLine(at, end)
+	return at
 }
 
 func (e *Encoder) addJSON(at, end int, key []byte) (rest int) {
