@@ -232,7 +232,7 @@ func (a *analysis) outrunningClients() (found []Finding) {
 				Text: sentence("%s sends %s to topic %s on %s, whose followers fall behind. Its consumers lag, it grows beyond "+
 					"retention.bytes, and a failure of the leader loses what was acknowledged with acks=1.",
 					s.key.client, byteRate(n.rate(s.amount)), topic, a.name(n.ID)),
-				Advice: "Let it use acks=all, or give it a quota that the followers can keep up with.",
+				Advice: "Let it use acks=all, or give it a quota. This one halves its rate: repeat that until the followers catch up.",
 			}
 			found = append(found, a.withQuota(f, s.key, &dominance{peakNode: n, peak: s}))
 		}

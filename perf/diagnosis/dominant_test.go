@@ -121,4 +121,8 @@ func TestProducerThatOutrunsItsFollowersIsNamed(t *testing.T) {
 	}
 	check(t, "dominant_client", `Client "backfill" of user bob sends 8.0 MB/s to topic archive on node 1, whose followers fall behind`, outrun)
 	check(t, "dominant_client", "[millrace quota set --user bob --client-id backfill producer_byte_rate=4000KB]", outrun)
+	check(t, "dominant_client", "backfill", func(n []Node) {
+		outrun(n)
+		n[0].Clients[2].Throttles = []Throttle{{Quota: "producer_byte_rate", Limit: 8e6, Seconds: 0.5}}
+	})
 }

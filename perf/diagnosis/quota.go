@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -31,10 +32,15 @@ func (a *analysis) quotas() (major, minor []Finding) {
 	traffic := rank(a.measured, Flow.wireBytes)
 	total := traffic.sum()
 	outdated := ranking{}
+	outrunning := a.outrunningClients()
 	for k, e := range effects {
 		if e.rule.Changed {
 			outdated[k.client] = e.fraction
 			continue
+		}
+
+		if slices.ContainsFunc(outrunning, func(other Finding) bool { return other.key.client == k.client }) {
+			continue // That finding says to lower the quota.
 		}
 
 		quota := k.quota
