@@ -9,10 +9,12 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/meta/config"
 	"millrace/sim/kernel"
 	bt "millrace/test/brokertest"
 	"millrace/test/lab"
@@ -250,7 +252,10 @@ func (r *rush) judgeHeavyWork() {
 	// A client with a small window leaves the link idle for its round trips.
 	windowed := func(bytes int, roundTrip time.Duration) int { return int(float64(bytes) / roundTrip.Seconds()) }
 
-	if load := r.replay; load.consumers > 0 {
+	// A cache for a chunk or two limits replays more than the link does. Their waits have bounds all the same.
+	cacheBytes, err := strconv.Atoi(r.front.Settings[config.BudgetChunks])
+	tinyCache := err == nil && cacheBytes <= 2*unitBytes
+	if load := r.replay; load.consumers > 0 && !tinyCache {
 		wanted := min(2*l.frontLink, windowed(load.consumers*load.fetchBytes, l.asked()))
 		judge("the replay", load.taken, wanted, l.busiest([]*kernel.FairLink{&front.Out}))
 	}
