@@ -356,6 +356,7 @@ func TestAnyWrongByteCostsOneChunkAtMost(t *testing.T) {
 		}
 		sp.Release()
 
+		eventually(t, "the damage is located", func() bool { return failed == 0 || len(r.Damage()) > 0 })
 		damage := r.Damage()
 		switch {
 		case failed > 5 || len(damage) > 1 || (failed > 0 && damage[0].End-damage[0].Base != int64(failed)):
