@@ -236,6 +236,7 @@ func TestAppendDuringAHandoverIsAnsweredByTheOutcome(t *testing.T) {
 	exactly(t, 3, func(e *exact) {
 		e.troubled = true
 		p := e.beginPair("millrace.cache.bytes=0")
+		p.leader.StopTimeout = 5 * time.Second            // That leaves no time to wait for a backlog, so the handover begins at once.
 		for _, bytes := range []int{10, 40_000, 70_000} { // The last two put the first held append near and at an entry of the index.
 			topic := p.newTopic(1)
 			e.fill(topic, 0, 1, bytes)
