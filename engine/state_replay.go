@@ -223,8 +223,7 @@ func (r *replay) install() error {
 
 	sh.mu.Lock()
 	r.correctLocked()
-	sh.transactions.Replace(&r.transactions)
-	sh.transactions.SetHighWatermark(sh.highWatermark.Load())
+	sh.transactions.Replace(&r.transactions, sh.highWatermark.Load())
 	sh.transactions.Trim(sh.Cleaned())
 	sh.replayMark.Set(r.unread)
 	sh.replayMark.Trim(sh.logStart.Load())

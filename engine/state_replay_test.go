@@ -180,10 +180,10 @@ func TestV107StateOfAnEarlierReleaseIsChecked(t *testing.T) {
 	}
 	wrong := map[string]func(*Shard){
 		"nothing":          func(*Shard) {},
-		"aborted is shown": func(sh *Shard) { sh.transactions.Replace(new(txnindex.Replay)) },
+		"aborted is shown": func(sh *Shard) { sh.transactions.Replace(new(txnindex.Replay), 0) },
 		"left open":        func(sh *Shard) { sh.transactions.Note(begin(1, 2)) },
 		"committed is hidden": func(sh *Shard) {
-			sh.transactions.Replace(new(txnindex.Replay))
+			sh.transactions.Replace(new(txnindex.Replay), 0)
 			abort(sh, 1, 0, 3)
 			abort(sh, 2, 4, 5)
 		},

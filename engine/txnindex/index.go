@@ -127,13 +127,15 @@ func (l *Index) deleteStored(list []transaction) {
 }
 
 // Replace takes the result of a replay of the whole log. The next checkpoint replaces what the index store has.
-func (l *Index) Replace(r *Replay) {
+// It applies the high watermark in the same step, or readers would see the last stable offset go back.
+func (l *Index) Replace(r *Replay, high int64) {
 	l.change(func() {
 		l.deleteStored(l.ended)
 		l.transactionTable = r.transactionTable
 		l.archive = archive{cuts: l.archive.cuts + 1}
 		l.saved = 0
 		l.staleBlocks = true
+		l.completeBelow(high)
 	})
 }
 
