@@ -11,8 +11,6 @@ import (
 const (
 	eachByte = 0x0101010101010101
 	highBits = 0x80 * eachByte
-	// spread is odd, and its product with a word depends on all of that word in the high bits.
-	spread = 0x9e3779b97f4a7c15
 )
 
 // word returns the eight bytes from b[at] on, the first as the lowest.
