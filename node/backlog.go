@@ -13,7 +13,7 @@ import (
 const (
 	backlogsQuery rpc.Query[struct{}, []replication.Backlog] = "node.backlogs"
 
-	// A stop waits for backlogs for backlogWait, but leaves afterBacklogs of its time to the handover and the clients.
+	// backlogWait limits the wait for followers. It ends sooner if less than afterBacklogs would be left for the rest of the stop.
 	backlogWait, afterBacklogs = 20 * time.Second, 8 * time.Second
 )
 

@@ -439,10 +439,10 @@ func (b *Broker) ClusterID() string { return b.meta.ClusterID() }
 // the caller must then close it.
 func (b *Broker) AwaitTurn() { b.node.AwaitTurn() }
 
-// Close stops the broker. A cluster member first lets its followers catch up, and hands over the partitions that it leads.
-// The broker then stops accepting
-// connections and requests, sends the pending responses, uploads the tiered records that no other replica will upload, and
-// fsyncs and closes its files. ctx limits only the wait for clients, not the uploads or the closing of files.
+// Close stops the broker. A cluster member first lets its followers catch up, and hands over the partitions that it leads. The
+// broker then stops accepting connections and requests, sends the pending responses, uploads the tiered records that no other
+// replica will upload, and fsyncs and closes its files. ctx limits only the waits for followers and clients, not the uploads or the
+// closing of files.
 func (b *Broker) Close(ctx context.Context) error {
 	b.start.stage("stopping")
 	wasReady := b.ready.Swap(false)

@@ -54,7 +54,7 @@ func (l *Leader) needed(f *Progress, now time.Duration) bool {
 	return l.advances(f, now) && l.ahead(f, now) < followersMin
 }
 
-// Backlog returns a follower that still copies, but lacks what was appended a time ago. It must be needed, or the furthest in sync.
+// Backlog returns a follower that still copies, but lacks records that are lag old, or nil. Only a needed one counts, or the furthest.
 func (l *Leader) Backlog(now, lag time.Duration) *Progress {
 	for _, f := range l.followers {
 		if l.copiesBacklog(f, now, lag) && (l.needed(f, now) || l.ahead(f, now) == 0) {
